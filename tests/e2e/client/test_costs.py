@@ -209,6 +209,24 @@ def test_a_put_costs_the_leader_no_more(served: Cluster, tmp_path: Path, write_t
         )
 
 
+def test_a_passed_part_takes_one_commit(served: Cluster, fs: FileSystem, tmp_path: Path) -> None:
+    """The leader's time for each part limits the uploads of a whole cluster. High numbers are not cached."""
+    with s3_server() as service, proxy.running(tmp_path, served.client) as endpoint:
+        bucket = service.new_bucket()
+        fs.mount("/parts", f"s3://{bucket}/", properties=service.options)
+        s3, data = endpoint.s3(), bytes(100_000)
+        named = upload(s3, "parts", "k", {1: data})
+        del named["MultipartUpload"]
+        cached = leaders_costs(served, lambda n: s3.upload_part(**named, PartNumber=2 + n, Body=data))
+        assert cached == Counter(commit=1, CreateFile=1, CommitBlock=1, CompleteFile=1)
+        uncached = leaders_costs(served, lambda n: s3.upload_part(**named, PartNumber=9000 + n, Body=data))
+        assert uncached == Counter(commit=1, CreateFile=1, CompleteFile=1)
+        assert len(s3.list_parts(**named)["Parts"]) == 1 + 2 * CALLS
+        s3.abort_multipart_upload(**named)
+        wait_until(lambda: not service.unfinished_uploads(bucket), 60)
+        fs.unmount("/parts")
+
+
 @mounted.needs_fuse
 @pytest.mark.parametrize("write_type", ONE_FILE)
 def test_a_mount_adds_a_lookup_and_a_commit(served: Cluster, tmp_path: Path, write_type: str) -> None:

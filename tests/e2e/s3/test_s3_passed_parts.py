@@ -531,6 +531,19 @@ def test_the_record_of_an_upload_costs_its_own_bucket_no_request(site: Site, tmp
     assert [each.target for each in site.odd.requests if named["UploadId"] in each.target] == []
 
 
+def test_a_bucket_in_maintenance_gets_no_further_part(site: Site) -> None:
+    """Proxy and worker both remember the upload from its first part."""
+    named, set_mode = upload(site.s3, site.bucket, "k", {3: PARTS[3]}), ("fsadmin", "ufs", f"s3://{site.bucket}/")
+    assert site.servers.alluxio(*set_mode, "--mode", "readOnly").returncode == 0
+    try:
+        with refused("AccessDenied"):
+            site.s3.upload_part(**names(named), PartNumber=3, Body=b"refused")
+    finally:
+        assert site.servers.alluxio(*set_mode, "--mode", "readWrite").returncode == 0
+    site.s3.complete_multipart_upload(**named)
+    site.check_object(PARTS[3])
+
+
 def test_a_read_only_bucket_gets_no_upload(shared: Site) -> None:
     bucket = shared.service.new_bucket()
     shared.fs.mount("/frozen", f"s3://{bucket}/", properties=shared.service.options, read_only=True)

@@ -119,8 +119,8 @@ class Endpoint:
         self.store, self.address = Uploads(admin.fs), Address("b", "1")
         self.headers: dict[str, str] = {}
 
-    async def begin(self) -> tuple[str, bytes]:
-        fs, data = self.admin.fs, self.cluster.new_version(1000)
+    async def begin_empty(self) -> uploads.Upload:
+        fs = self.admin.fs
         with changed((uploads, "secrets", SimpleNamespace(token_hex=lambda length: "00" * length))):
             upload_id = await self.store.begin(self.address, USER, {}, -1, int(self.cluster.now_s * 1000))
         upload, above = (
@@ -129,6 +129,11 @@ class Endpoint:
         )
         place = above.mount_id, f"{above.ufs_path}/1"
         await passed_parts.begin(fs.context, self.address.path, upload.folder_id, *place, SameWorker(upload_id))
+        return upload
+
+    async def begin(self) -> tuple[str, bytes]:
+        data = self.cluster.new_version(1000)
+        upload = await self.begin_empty()
 
         async def content(write: passed_parts.Write, _: passed_parts.Credit) -> passed_parts.Sums:
             await write(data)
@@ -136,7 +141,7 @@ class Endpoint:
 
         # A part with so high a number is not cached.
         await NewPart(PARTS_MAX, len(data), content, is_repeatable=True).pass_on(self.store, upload)
-        return upload_id, data
+        return upload.id, data
 
     def _request(self) -> Any:
         request = SimpleNamespace(fs=self.admin.fs, address=self.address, user=USER, status=self._status)
@@ -145,11 +150,13 @@ class Endpoint:
         request.write_type = partial(Request.write_type, request)
         return request
 
-    async def complete(self, upload_id: str, data: bytes, *, may_be_lost: bool = False) -> bytes | None:
+    async def complete(
+        self, upload_id: str, data: bytes, *, may_be_lost: bool = False, number: int = PARTS_MAX
+    ) -> bytes | None:
         try:
             with self.admin.making(self.cluster.history.begin(self.address.path, "CACHE_THROUGH", Content(data, True))):
                 await completing._complete(
-                    self._request(), self.store, upload_id, [(PARTS_MAX, MD5)], NamedChecksums([{}], {}, "", None)
+                    self._request(), self.store, upload_id, [(number, MD5)], NamedChecksums([{}], {}, "", None)
                 )
         except Refusal as refusal:
             check(may_be_lost, f"an upload is lost: {refusal}")
@@ -284,6 +291,36 @@ def run_seeds(seeds: Iterable[int]) -> None:
 
 def test_no_upload_is_lost_and_none_undoes_a_later_change() -> None:
     run_seeds([int(os.environ["SEED"])] if "SEED" in os.environ else range(20 if IS_FULL else 1))
+
+
+@pytest.mark.parametrize("number", [1, PARTS_MAX], ids=["cached", "uncached"])
+@pytest.mark.parametrize("trouble", ["fail-over", "same number"])
+def test_a_part_outlives_its_reservation(trouble: str, number: int) -> None:
+    """The proxy does not have its bytes any more, so it could only fail the request."""
+
+    async def program(endpoint: Endpoint) -> None:
+        cluster, store, upload = endpoint.cluster, endpoint.store, await endpoint.begin_empty()
+        data, sent = cluster.new_version(1000), []
+
+        async def rival(write: passed_parts.Write, _: passed_parts.Credit) -> passed_parts.Sums:
+            await write(b"rival")
+            return passed_parts.Sums(MD5)
+
+        async def content(write: passed_parts.Write, _: passed_parts.Credit) -> passed_parts.Sums:
+            sent.append(await write(data))
+            if trouble == "fail-over":
+                cluster.kill_leader()
+                await asyncio.sleep(1)
+            else:
+                await NewPart(number, 5, rival, is_repeatable=False).pass_on(store, upload)
+            return passed_parts.Sums(MD5)
+
+        await NewPart(number, len(data), content, is_repeatable=False).pass_on(store, upload)
+        assert len(sent) == 1
+        assert {key: part.length for key, part in (await store.parts(upload)).items()} == {number: len(data)}
+        assert await endpoint.complete(upload.id, data, number=number) == cluster.bucket.content(KEY)
+
+    run(program)
 
 
 @pytest.mark.parametrize("has_arrived", [False, True])

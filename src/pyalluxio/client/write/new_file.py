@@ -48,6 +48,7 @@ class NewFile(NamedTuple):
     publishes_once  the master lets only one worker store it
     renewal_ms  how often the session has to name it; 0 if it belongs to none
     takes_only_block  its first block may be written without asking for it, and CompleteFile adds that
+    upload_tag  of the upload in a bucket that it is a part of; see `master/persist/bucket_uploads.py`
     """
 
     created: FileInfo
@@ -59,6 +60,7 @@ class NewFile(NamedTuple):
     publishes_once: bool = False
     renewal_ms: int = 0
     takes_only_block: bool = False
+    upload_tag: bytes = b""
 
     @classmethod
     async def create(cls, context: Context, path: str, options: Any) -> NewFile:
@@ -92,6 +94,7 @@ class NewFile(NamedTuple):
             reply.publishesOnce,
             reply.sessionRenewalMs,
             reply.takesOnlyBlock,
+            reply.uploadTag,
         )
         if options.HasField("ifFileId") and not reply.knowsIfFileId:  # such a master accepts a path that is free
             await context.to_its_end(file.remove(context))

@@ -6,6 +6,9 @@
 
 A part has a file, which keeps its receipt. The blocks of that file are only a copy, and may never be written. Those
 that are still cached at the end become the blocks of the object.
+
+That file is only reserved while the part is sent, so a part takes one commit. If the reservation is lost, as in a
+fail-over, the part is not sent again: a new file without blocks keeps its receipt.
 """
 
 from __future__ import annotations
@@ -79,6 +82,7 @@ class PartWrite:
             type=block_worker_pb2.UFS_FILE,
             id=-1,
             uploadFolderId=folder_id,
+            uploadTag=attempt.file.upload_tag or None,
             partNumber=number,
             copyOf=attempt.options.copy_of,
         )
@@ -131,6 +135,24 @@ class PartWrite:
 
     def cancel(self) -> None:
         """Do nothing: the stream has ended."""
+
+
+class ReceiptWrite:
+    """The file of a part that the bucket has already. It gets no cached copy."""
+
+    may_be_stored = False
+
+    def __init__(self, attempt: Attempt) -> None:
+        self.length_bytes = attempt.file.length_bytes or 0
+
+    async def fill(self) -> None:
+        """Do nothing: there is nothing to send."""
+
+    async def finish(self) -> None:
+        """Do nothing: the file itself is not stored."""
+
+    def cancel(self) -> None:
+        """Do nothing: no worker takes part."""
 
 
 class AssembledWrite:

@@ -99,6 +99,7 @@ from pyalluxio.ufs.registry import use_of_server_rights
 from pyalluxio.wire.auth.groups import GroupMapping
 from pyalluxio.wire.auth.tls import SECURE
 from pyalluxio.wire.auth.users import NO_TERMS, Terms, User
+from pyalluxio.wire.key_folders import is_passed_part
 
 log = logging.getLogger(__name__)
 
@@ -618,7 +619,10 @@ class FileSystemMaster:
 
         await self.write(user, run, (completion.path, *(() if move is None else changes.paths_of(move))))
         if (file := self.reserved.committed(file_id)) is not None:
-            self._locations.adopt(file.block_ids)
+            block_ids: Sequence[int] = file.block_ids
+            if is_passed_part(completion.xattr):  # a block that was never cached is not lost
+                block_ids = [each for each in block_ids if self._locations.locations(each)]
+            self._locations.adopt(block_ids)
 
     async def write_publication(self, file_id: int, path: str, grant: Callable[[OpContext], T], lock: PathLock) -> T:
         """Run `grant` for the file at a locked path. If that is only reserved, the same commit creates it first."""

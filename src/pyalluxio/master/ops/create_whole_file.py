@@ -24,6 +24,7 @@ from pyalluxio.master.ops.load_metadata import block_lengths
 from pyalluxio.master.ops.rename import RenameRequest
 from pyalluxio.master.state.acl import Acl
 from pyalluxio.master.state.inode_tree import lookup
+from pyalluxio.wire.key_folders import is_passed_part
 
 
 class ReservedFile(Struct, frozen=True):
@@ -55,7 +56,8 @@ def run(context: OpContext, file: ReservedFile, completion: CompleteFileRequest,
     path, added = file.request.path, completion.xattr or {}
     if file.request.write_type.is_through:
         raise FileDoesNotExist(f'File "{path}" cannot be completed: no worker has stored it. Write it again.')
-    if (block := next((block for block in block_ids if not context.locations(block)), None)) is not None:
+    needed_ids = () if is_passed_part(added) else block_ids
+    if (block := next((block for block in needed_ids if not context.locations(block)), None)) is not None:
         raise FileDoesNotExist(f'No worker has block {block} of "{path}" any more: write it again.')
     request = replace(file.request, operation_id=completion.operation_id, xattr=file.request.xattr | added)
     if added:  # those are not for its directory

@@ -4,6 +4,9 @@ Any worker may get a part or the completion, so the bucket's id for an upload is
 upload's folder. Clients only name that folder. They never learn or choose the id, so they cannot reach the upload of
 another user or program. When the folder is deleted, by an abort, by its TTL or by hand, the leader aborts the upload.
 
+The leader checks for each part that its upload is still open. It does so when it creates the part's file, and replies
+with a hash of the upload's record, the tag. A worker that has got that record for an earlier part then asks nothing.
+
 Writes carry a condition as a fence, so that a late request cannot replace a newer object. But S3 ends an upload whose
 conditional completion meets another write, so a completion carries it only if all its parts are cached. And a condition
 holds again when a new key is deleted. So while the outcome of a completion is unknown, the reconciler aborts its upload
@@ -15,6 +18,7 @@ A bucket that does not allow aborts gets no parts: they are staged in the cluste
 from __future__ import annotations
 
 import asyncio
+import hashlib
 import logging
 import math
 import secrets
@@ -26,6 +30,7 @@ from weakref import WeakKeyDictionary
 
 import msgspec
 
+from pyalluxio import path as paths
 from pyalluxio.concurrency.retry import now_s
 from pyalluxio.errors import (
     AccessDenied,
@@ -40,6 +45,7 @@ from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.ops import write_through
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.state.features import Feature, is_on, why_off
+from pyalluxio.master.state.inode_tree import inode_at
 from pyalluxio.master.state.intents import BUCKET_UPLOAD
 from pyalluxio.master.state.tx import INODES
 from pyalluxio.ufs import attributes
@@ -116,19 +122,7 @@ class BucketUploads:
         if step.ofUpload == pb.BEGIN:
             await self._begin(step.fileId, mount_id, step.ufsPath)
         with self._master.view() as context:
-            record = open_upload(context, step.fileId)
-            write_through.check_writable(context, mount_id := _mount_id_of(context, record))
-        key, upload_id, is_summed = record.upload
-        upload = pb.BucketUpload(
-            mountId=mount_id,
-            ufsPath=record.ufs_path,
-            key=key,
-            id=upload_id,
-            isSummed=is_summed,
-            secret=record.secret,
-            folderId=step.fileId,
-        )
-        return pb.Reply(upload=upload)
+            return pb.Reply(upload=_writable_upload(context, step.fileId))
 
     async def _begin(self, folder_id: int, mount_id: int, ufs_path: str) -> None:
         with self._master.view() as context:
@@ -207,6 +201,38 @@ def open_upload(context: ReadContext, folder_id: int) -> _Record:
     if record.is_aborted:
         raise Unimplemented(f'The upload was aborted after a failed completion, for another change of "{record.path}".')
     return record
+
+
+def passing_folder(context: ReadContext, path: str) -> int | None:
+    """Return the id of a file's folder if that has an upload in a bucket."""
+    folder = inode_at(context.tx, paths.parent(path))
+    return folder.id if folder is not None and BUCKET_UPLOAD in (folder.xattr or ()) else None
+
+
+def tag_of(context: ReadContext, folder_id: int) -> bytes:
+    """Return the tag of a folder's upload if that takes parts now. Otherwise the worker asks, and gets the reason."""
+    try:
+        return _writable_upload(context, folder_id).tag
+    except AlluxioError:
+        return b""
+
+
+def _writable_upload(context: ReadContext, folder_id: int) -> pb.BucketUpload:
+    """Return a folder's upload for a worker. Raises like `BucketUploads.answer`."""
+    record = open_upload(context, folder_id)
+    write_through.check_writable(context, mount_id := _mount_id_of(context, record))
+    key, upload_id, is_summed = record.upload
+    upload = pb.BucketUpload(
+        mountId=mount_id,
+        ufsPath=record.ufs_path,
+        key=key,
+        id=upload_id,
+        isSummed=is_summed,
+        secret=record.secret,
+        folderId=folder_id,
+    )
+    upload.tag = hashlib.sha256(upload.SerializeToString()).digest()
+    return upload
 
 
 def _xattr_of(context: ReadContext, folder_id: int) -> dict[str, bytes]:

@@ -107,14 +107,25 @@ async def _nearest_above(request: Request, path: str) -> FileInfo:
 
 
 @asynccontextmanager
-async def named_upload(request: Request) -> AsyncIterator[tuple[Uploads, Upload]]:
-    """Provide the upload that a request names. Raises Refusal."""
+async def named_upload(request: Request, *, may_have_ended: bool = False) -> AsyncIterator[tuple[Uploads, Upload]]:
+    """Provide the upload that a request names. Raises Refusal.
+
+    may_have_ended  the caller creates a file in the upload's folder, and so finds out itself if that is gone
+    """
     async with request.users.client() as own:
-        store = Uploads(own)
-        upload = await store.get(request.exchange.query["uploadId"], request.address, request.user)
-        if request.exchange.headers.get(EXPECTED_OWNER) not in (None, requested_of(upload.xattr).get(EXPECTED_OWNER)):
-            raise Refusal("AccessDenied", f"This upload was not begun with that {EXPECTED_OWNER}: begin another one.")
-        yield store, upload
+        store, named = Uploads(own), (request.exchange.query["uploadId"], request.address, request.user)
+        remembered = store.remembered(*named) if may_have_ended else None
+        upload, owner = remembered or await store.get(*named), request.exchange.headers.get(EXPECTED_OWNER)
+        try:
+            if owner not in (None, requested_of(upload.xattr).get(EXPECTED_OWNER)):
+                raise Refusal(
+                    "AccessDenied", f"This upload was not begun with that {EXPECTED_OWNER}: begin another one."
+                )
+            yield store, upload
+        except Refusal:
+            if remembered is not None:  # a missing upload is reported first
+                await store.get(*named)
+            raise
 
 
 async def put_part(request: Request) -> None:
@@ -122,8 +133,9 @@ async def put_part(request: Request) -> None:
     exchange, number = request.exchange, request.number("partNumber", 0)
     if not 1 <= number <= PARTS_MAX:
         raise Refusal("InvalidArgument", f"Invalid partNumber: {number}. Use a number from 1 to {PARTS_MAX}.")
-    async with named_upload(request) as (store, upload):
-        if copying.SOURCE in exchange.headers:
+    is_copy = copying.SOURCE in exchange.headers
+    async with named_upload(request, may_have_ended=not is_copy) as (store, upload):
+        if is_copy:
             await _copy_part(request, store, upload, number)
             return
         payload = writing.payload_of(request)

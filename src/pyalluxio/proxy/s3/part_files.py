@@ -9,7 +9,7 @@ from typing import Any
 from pyalluxio.client.copy.file_copy import Source
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.write.file_writer import AsyncFileWriter
-from pyalluxio.client.write.passed_parts import Content, Credit, PartWrite, Sums, Write
+from pyalluxio.client.write.passed_parts import Content, Credit, PartWrite, ReceiptWrite, Sums, Write
 from pyalluxio.errors import AlreadyExists, NotFound, ResourceExhausted, Unimplemented
 from pyalluxio.proxy import checksums
 from pyalluxio.proxy.payload import Payload
@@ -91,6 +91,8 @@ class NewPart:
                 except Unimplemented as error:
                     if self._is_used_up:
                         raise Refusal("NoSuchUpload", str(error)) from None
+            if upload.passes_parts:  # it may be a remembered one, which does not show whether the cache was full
+                upload = await store.get(upload.id, upload.address, upload.user)
             await self._stage(store, upload)
         except (NotFound, AlreadyExists) as error:
             await store.get(upload.id, upload.address, upload.user)
@@ -104,14 +106,26 @@ class NewPart:
         is_cached = await store.has_room(upload, self._number, self._length)
         options = store.passed_part_options(upload, self._length) | {"if_file_id": staged and staged.file_id}
         options["copy_of"] = self._copy_of
+        sent: PartWrite | None = None
+        sender: AsyncFileWriter | None = None
 
         async def fill(writer: AsyncFileWriter) -> None:
-            sent = await writer.fill_by(
-                lambda attempt: PartWrite(attempt, upload.folder_id, self._number, self._send, is_cached=is_cached)
-            )
+            nonlocal sent, sender
+            if sent is None:
+                sent = await writer.fill_by(
+                    lambda attempt: PartWrite(attempt, upload.folder_id, self._number, self._send, is_cached=is_cached)
+                )
+                sender = writer
+            else:
+                await writer.fill_by(ReceiptWrite)
             writer.set_xattr({**self._xattr(), RECEIPT: sent.receipt.encode()})
 
-        await self._write_file(store, upload, fill, options)
+        try:
+            await self._write_file(store, upload, fill, options | {"deferred": staged is None})
+        except (NotFound, AlreadyExists):
+            if self._is_repeatable or sender is None or not sender.is_refused:  # a repeatable one has started over
+                raise
+            await self._write_file(store, upload, fill, options)
 
     async def _stage(self, store: Uploads, upload: Upload) -> None:
         async def fill(writer: AsyncFileWriter) -> None:

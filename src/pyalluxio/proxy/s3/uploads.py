@@ -21,12 +21,14 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from pyalluxio import path as paths
+from pyalluxio.client.context import Context
 from pyalluxio.client.file_info import FileInfo, WorkerInfo
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.policy import Locality, Policy
 from pyalluxio.errors import NotFound, PermissionDenied
 from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3.names import Address
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.ufs import nowhere
 from pyalluxio.ufs.attributes import as_written
 from pyalluxio.wire.auth.users import terms_of
@@ -43,6 +45,7 @@ BLOCK_BYTES_MAX = 256 << 20
 CACHED_MS = 10 * 60_000
 # While an upload is completed, its blocks count twice; other files need space, too.
 SHARE_OF_WORKER_MAX = 1 / 3
+REMEMBERED_MAX = 1000
 _ID = re.compile(r"[0-9a-f]{32}")
 
 
@@ -85,12 +88,23 @@ class SameWorker(Policy):
         return max(candidates, key=lambda each: hashlib.sha256(f"{self.upload_id} {each.address}".encode()).digest())
 
 
+class _Remembered:
+    """The uploads with passed parts that this process has seen, by id. Nothing that such a part needs ever changes."""
+
+    def __init__(self, _: Context) -> None:
+        self.uploads: BoundedMap[str, Upload] = BoundedMap(REMEMBERED_MAX)
+
+    async def close(self) -> None:
+        """Do nothing: no work is under way."""
+
+
 class Uploads:
     """The uploads of the cluster, through the client of the proxy's own user."""
 
     def __init__(self, fs: AsyncFileSystem) -> None:
         self.fs = fs
         self._folder = fs.configuration.text_or_none("alluxio.proxy.s3.uploads.folder") or FOLDER
+        self._remembered = fs.context.shared(_Remembered).uploads
 
     async def begin(self, address: Address, user: str, xattr: Mapping[str, bytes], ttl_ms: int, now_ms: int) -> str:
         """Record an upload and return its id; ids sort by time. Raises Refusal."""
@@ -129,8 +143,16 @@ class Uploads:
             if _ID.fullmatch(upload_id):
                 found = _upload_of(await self.fs.get_status(f"{self._folder}/{upload_id}", **_KNOWN))
                 if found is not None and found.address == address and found.is_of(user):
+                    if found.passes_parts:
+                        self._remembered[upload_id] = found
                     return found
+        self._remembered.pop(upload_id, None)
         raise missing(upload_id)
+
+    def remembered(self, upload_id: str, address: Address, user: str) -> Upload | None:
+        """Like `get` without a call, for an upload that passes its parts on. It may have ended since."""
+        found = self._remembered.get(upload_id)
+        return found if found is not None and found.address == address and found.is_of(user) else None
 
     async def all(self) -> AsyncIterator[Upload]:
         """Yield every upload."""
@@ -188,6 +210,7 @@ class Uploads:
 
     async def remove(self, upload: Upload) -> None:
         """Delete an upload with its parts; the leader then aborts its upload in the bucket."""
+        self._remembered.pop(upload.id, None)
         with suppress(NotFound):
             await self.fs.delete(upload.folder, recursive=True, unchecked=True)
 

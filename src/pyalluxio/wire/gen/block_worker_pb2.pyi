@@ -90,7 +90,7 @@ class ReadResponse(_message.Message):
     def __init__(self, chunk: _Optional[_Union[Chunk, _Mapping]] = ..., crc32c: _Optional[int] = ..., chunkChecksum: _Optional[int] = ...) -> None: ...
 
 class WriteRequestCommand(_message.Message):
-    __slots__ = ("type", "id", "offset", "tier", "flush", "create_ufs_file_options", "create_ufs_block_options", "medium_type", "pin_on_create", "space_to_reserve", "fromBlock", "fileBytes", "crc32c", "beginsBlock", "endsBlock", "isCarried", "uploadFolderId", "partNumber", "partMd5", "partSha256", "copyOf", "pacedBytes")
+    __slots__ = ("type", "id", "offset", "tier", "flush", "create_ufs_file_options", "create_ufs_block_options", "medium_type", "pin_on_create", "space_to_reserve", "fromBlock", "fileBytes", "crc32c", "beginsBlock", "endsBlock", "isCarried", "uploadFolderId", "partNumber", "partMd5", "partSha256", "uploadTag", "copyOf", "pacedBytes")
     TYPE_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     OFFSET_FIELD_NUMBER: _ClassVar[int]
@@ -111,6 +111,7 @@ class WriteRequestCommand(_message.Message):
     PARTNUMBER_FIELD_NUMBER: _ClassVar[int]
     PARTMD5_FIELD_NUMBER: _ClassVar[int]
     PARTSHA256_FIELD_NUMBER: _ClassVar[int]
+    UPLOADTAG_FIELD_NUMBER: _ClassVar[int]
     COPYOF_FIELD_NUMBER: _ClassVar[int]
     PACEDBYTES_FIELD_NUMBER: _ClassVar[int]
     type: RequestType
@@ -133,9 +134,10 @@ class WriteRequestCommand(_message.Message):
     partNumber: int
     partMd5: str
     partSha256: str
+    uploadTag: bytes
     copyOf: CopyOf
     pacedBytes: int
-    def __init__(self, type: _Optional[_Union[RequestType, str]] = ..., id: _Optional[int] = ..., offset: _Optional[int] = ..., tier: _Optional[int] = ..., flush: _Optional[bool] = ..., create_ufs_file_options: _Optional[_Union[_dataserver_protocol_pb2.CreateUfsFileOptions, _Mapping]] = ..., create_ufs_block_options: _Optional[_Union[_dataserver_protocol_pb2.CreateUfsBlockOptions, _Mapping]] = ..., medium_type: _Optional[str] = ..., pin_on_create: _Optional[bool] = ..., space_to_reserve: _Optional[int] = ..., fromBlock: _Optional[_Union[Block, _Mapping]] = ..., fileBytes: _Optional[int] = ..., crc32c: _Optional[int] = ..., beginsBlock: _Optional[_Union[WriteRequestCommand, _Mapping]] = ..., endsBlock: _Optional[bool] = ..., isCarried: _Optional[bool] = ..., uploadFolderId: _Optional[int] = ..., partNumber: _Optional[int] = ..., partMd5: _Optional[str] = ..., partSha256: _Optional[str] = ..., copyOf: _Optional[_Union[CopyOf, _Mapping]] = ..., pacedBytes: _Optional[int] = ...) -> None: ...
+    def __init__(self, type: _Optional[_Union[RequestType, str]] = ..., id: _Optional[int] = ..., offset: _Optional[int] = ..., tier: _Optional[int] = ..., flush: _Optional[bool] = ..., create_ufs_file_options: _Optional[_Union[_dataserver_protocol_pb2.CreateUfsFileOptions, _Mapping]] = ..., create_ufs_block_options: _Optional[_Union[_dataserver_protocol_pb2.CreateUfsBlockOptions, _Mapping]] = ..., medium_type: _Optional[str] = ..., pin_on_create: _Optional[bool] = ..., space_to_reserve: _Optional[int] = ..., fromBlock: _Optional[_Union[Block, _Mapping]] = ..., fileBytes: _Optional[int] = ..., crc32c: _Optional[int] = ..., beginsBlock: _Optional[_Union[WriteRequestCommand, _Mapping]] = ..., endsBlock: _Optional[bool] = ..., isCarried: _Optional[bool] = ..., uploadFolderId: _Optional[int] = ..., partNumber: _Optional[int] = ..., partMd5: _Optional[str] = ..., partSha256: _Optional[str] = ..., uploadTag: _Optional[bytes] = ..., copyOf: _Optional[_Union[CopyOf, _Mapping]] = ..., pacedBytes: _Optional[int] = ...) -> None: ...
 
 class CopyOf(_message.Message):
     __slots__ = ("fileId", "mountId", "ufsPath", "offset")

@@ -333,7 +333,7 @@ class CreateDirectoryPRequest(_message.Message):
     def __init__(self, path: _Optional[str] = ..., options: _Optional[_Union[CreateDirectoryPOptions, _Mapping]] = ...) -> None: ...
 
 class CreateFilePResponse(_message.Message):
-    __slots__ = ("fileInfo", "knowsFileIds", "onlyBlockId", "isDeferred", "knowsIfFileId", "publishesOnce", "takesOnlyBlock", "knowsDefaultMode", "sessionRenewalMs", "takesOptions")
+    __slots__ = ("fileInfo", "knowsFileIds", "onlyBlockId", "isDeferred", "knowsIfFileId", "publishesOnce", "takesOnlyBlock", "uploadTag", "knowsDefaultMode", "sessionRenewalMs", "takesOptions")
     FILEINFO_FIELD_NUMBER: _ClassVar[int]
     KNOWSFILEIDS_FIELD_NUMBER: _ClassVar[int]
     ONLYBLOCKID_FIELD_NUMBER: _ClassVar[int]
@@ -341,6 +341,7 @@ class CreateFilePResponse(_message.Message):
     KNOWSIFFILEID_FIELD_NUMBER: _ClassVar[int]
     PUBLISHESONCE_FIELD_NUMBER: _ClassVar[int]
     TAKESONLYBLOCK_FIELD_NUMBER: _ClassVar[int]
+    UPLOADTAG_FIELD_NUMBER: _ClassVar[int]
     KNOWSDEFAULTMODE_FIELD_NUMBER: _ClassVar[int]
     SESSIONRENEWALMS_FIELD_NUMBER: _ClassVar[int]
     TAKESOPTIONS_FIELD_NUMBER: _ClassVar[int]
@@ -351,10 +352,11 @@ class CreateFilePResponse(_message.Message):
     knowsIfFileId: bool
     publishesOnce: bool
     takesOnlyBlock: bool
+    uploadTag: bytes
     knowsDefaultMode: bool
     sessionRenewalMs: int
     takesOptions: bool
-    def __init__(self, fileInfo: _Optional[_Union[FileInfo, _Mapping]] = ..., knowsFileIds: _Optional[bool] = ..., onlyBlockId: _Optional[int] = ..., isDeferred: _Optional[bool] = ..., knowsIfFileId: _Optional[bool] = ..., publishesOnce: _Optional[bool] = ..., takesOnlyBlock: _Optional[bool] = ..., knowsDefaultMode: _Optional[bool] = ..., sessionRenewalMs: _Optional[int] = ..., takesOptions: _Optional[bool] = ...) -> None: ...
+    def __init__(self, fileInfo: _Optional[_Union[FileInfo, _Mapping]] = ..., knowsFileIds: _Optional[bool] = ..., onlyBlockId: _Optional[int] = ..., isDeferred: _Optional[bool] = ..., knowsIfFileId: _Optional[bool] = ..., publishesOnce: _Optional[bool] = ..., takesOnlyBlock: _Optional[bool] = ..., uploadTag: _Optional[bytes] = ..., knowsDefaultMode: _Optional[bool] = ..., sessionRenewalMs: _Optional[int] = ..., takesOptions: _Optional[bool] = ...) -> None: ...
 
 class CreateFilePOptions(_message.Message):
     __slots__ = ("blockSizeBytes", "recursive", "mode", "replicationMax", "replicationMin", "replicationDurable", "writeTier", "writeType", "commonOptions", "persistenceWaitTime", "xattr", "xattrPropStrat", "overwrite", "checkS3BucketPath", "workerLocation", "replaceWhenComplete", "renewsWhileOpen", "hiddenUntilComplete", "lengthBytes", "withAllBlocks", "mayBeDeferred", "ifFileId", "mayAwaitPublication", "hasDefaultMode", "unmaskedMode", "umask", "sourceMode", "session", "appenderId", "appenderSendsBytes")

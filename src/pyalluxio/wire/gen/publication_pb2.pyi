@@ -64,7 +64,7 @@ class Step(_message.Message):
     def __init__(self, kind: _Optional[_Union[Kind, str]] = ..., ufsPath: _Optional[str] = ..., fileId: _Optional[int] = ..., number: _Optional[int] = ..., length: _Optional[int] = ..., contentHash: _Optional[str] = ..., isTaken: _Optional[bool] = ..., isPersisted: _Optional[bool] = ..., targetUfsPath: _Optional[str] = ..., onlyNew: _Optional[bool] = ..., ifFileId: _Optional[int] = ..., isRenewal: _Optional[bool] = ..., digest: _Optional[str] = ..., overflowedUfsPath: _Optional[str] = ..., isCompletedAtOnce: _Optional[bool] = ..., keepsEncryption: _Optional[bool] = ..., takesOptions: _Optional[bool] = ..., ofUpload: _Optional[_Union[Kind, str]] = ..., uploadFolderId: _Optional[int] = ..., uploadId: _Optional[str] = ..., arePartsRefused: _Optional[bool] = ..., wasRepeated: _Optional[bool] = ...) -> None: ...
 
 class BucketUpload(_message.Message):
-    __slots__ = ("mountId", "ufsPath", "key", "id", "secret", "isSummed", "folderId")
+    __slots__ = ("mountId", "ufsPath", "key", "id", "secret", "isSummed", "folderId", "tag")
     MOUNTID_FIELD_NUMBER: _ClassVar[int]
     UFSPATH_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
@@ -72,6 +72,7 @@ class BucketUpload(_message.Message):
     SECRET_FIELD_NUMBER: _ClassVar[int]
     ISSUMMED_FIELD_NUMBER: _ClassVar[int]
     FOLDERID_FIELD_NUMBER: _ClassVar[int]
+    TAG_FIELD_NUMBER: _ClassVar[int]
     mountId: int
     ufsPath: str
     key: str
@@ -79,7 +80,8 @@ class BucketUpload(_message.Message):
     secret: bytes
     isSummed: bool
     folderId: int
-    def __init__(self, mountId: _Optional[int] = ..., ufsPath: _Optional[str] = ..., key: _Optional[str] = ..., id: _Optional[str] = ..., secret: _Optional[bytes] = ..., isSummed: _Optional[bool] = ..., folderId: _Optional[int] = ...) -> None: ...
+    tag: bytes
+    def __init__(self, mountId: _Optional[int] = ..., ufsPath: _Optional[str] = ..., key: _Optional[str] = ..., id: _Optional[str] = ..., secret: _Optional[bytes] = ..., isSummed: _Optional[bool] = ..., folderId: _Optional[int] = ..., tag: _Optional[bytes] = ...) -> None: ...
 
 class Reply(_message.Message):
     __slots__ = ("fileId", "unfinishedUfsPath", "onlyNew", "ifHash", "isFence", "knowsTargets", "isEndOptional", "isJournaled", "upload")

@@ -202,7 +202,7 @@ class WriteStreams:
 
     async def _open(self, command: Any, transfer: Transfer | None) -> NewBlock | UfsFile | PartFile:
         if command.type == pb.UFS_FILE and command.HasField("uploadFolderId"):
-            record = await self._leader.upload_of(command.uploadFolderId)
+            record = await self._leader.upload_of(command.uploadFolderId, command.uploadTag)
             original = await self._original(command.copyOf, record.mountId)
             return await PartFile.open(self._uploader, record, command.partNumber, transfer, original)
         if command.type == pb.UFS_FILE:

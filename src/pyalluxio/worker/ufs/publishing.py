@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import hmac
 import math
 import random
 from collections.abc import AsyncIterator, Awaitable, Callable
@@ -20,6 +21,7 @@ from msgspec import Struct
 
 from pyalluxio.concurrency.retry import now_s
 from pyalluxio.errors import AlluxioError, AlreadyExists, DeadlineExceeded, Unimplemented, UploadOvertaken
+from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.schemes import is_bucket
 from pyalluxio.ufs import ABSENT, Condition, ConditionFailed, UfsWriter
 from pyalluxio.ufs.digest import Digest
@@ -34,6 +36,7 @@ from pyalluxio.worker.ufs.ufs_mounts import Mount
 RENEW_S = 1.5
 NUMBER_BITS = 63
 FENCES_MAX = 3
+UPLOADS_KNOWN_MAX = 1000
 
 # Sends a GetUfsInfo request to the leading master, through fail-overs.
 AskMaster = Callable[[Any], Awaitable[Any]]
@@ -202,6 +205,7 @@ class Publisher:
         # By mount id, the parts of the path before and after the file's id.
         self._unfinished: dict[int, tuple[str, str]] = {}
         self._knows_targets = False  # once true, it is true of all later leaders
+        self._uploads: BoundedMap[int, publication_pb2.BucketUpload] = BoundedMap(UPLOADS_KNOWN_MAX)  # by folder id
 
     async def begin(
         self, mount_id: int, ufs_path: str, file_id: int | None, target: Target | None = None
@@ -230,8 +234,15 @@ class Publisher:
         """Let the leader begin the upload in a bucket for the folder of a multipart upload. Raises like `upload_of`."""
         await self._about_upload(folder_id, publication_pb2.BEGIN, mount_id, ufs_path)
 
-    async def upload_of(self, folder_id: int) -> publication_pb2.BucketUpload:
-        """Return that upload. Raises NotFound: the folder is gone.  Unimplemented: it has none that can be used."""
+    async def upload_of(self, folder_id: int, tag: bytes = b"") -> publication_pb2.BucketUpload:
+        """Return that upload.
+
+        tag      by which the leader has just confirmed it to the caller; if that is known, the leader is not asked
+
+        Raises:  NotFound: the folder is gone.  Unimplemented: it has none that can be used.
+        """
+        if tag and (known := self._uploads.get(folder_id)) is not None and hmac.compare_digest(known.tag, tag):
+            return known
         return await self._about_upload(folder_id, publication_pb2.ASK)
 
     async def end_upload(self, folder_id: int) -> None:
@@ -247,6 +258,7 @@ class Publisher:
         reply: publication_pb2.Reply | None = await _send(self._ask_master, mount_id, step)
         if reply is None or not reply.HasField("upload"):
             raise Unimplemented("The leading master keeps no uploads in buckets: that needs release 0.6 or newer.")
+        self._uploads[folder_id] = reply.upload
         return reply.upload
 
     async def announce_overflowed(

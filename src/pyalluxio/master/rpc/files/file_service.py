@@ -70,6 +70,7 @@ from pyalluxio.master.ops.create_whole_file import ReservedFile
 from pyalluxio.master.ops.delete import DeleteRequest, may_skip_listing
 from pyalluxio.master.ops.rename import RenameRequest
 from pyalluxio.master.ops.write_type import WriteType
+from pyalluxio.master.persist import bucket_uploads
 from pyalluxio.master.persist.publications import Publications
 from pyalluxio.master.rpc.files import file_requests as requests
 from pyalluxio.master.rpc.files import key_pages
@@ -182,7 +183,10 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         is_only_here = creation.overwrite and await self._is_only_here(call.user, creation, writer.if_file_id)
         may_replace = creation.overwrite and not creation.write_type.is_through and not self._is_free(creation.path)
         with self._metadata.absences.creating(creation.path, is_directory=False):
-            reply = await self._create(call.user, creation, writer)
+            if writer.links_blocks and creation.write_type is WriteType.MUST_CACHE:
+                reply = await self._create_linked(call, creation, writer)
+            else:
+                reply = await self._create(call.user, creation, writer)
         if is_append:  # it replaces only the version that it extends: any other object is a rival, and stays
             self._master.append_turns.writes(creation.path, request.options.appenderId, reply.fileInfo.fileId)
         elif creation.overwrite and not is_only_here:
@@ -239,6 +243,25 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
             return None
         with self._master.view(user) as context:
             return options.ifFileId if create_protocol.supports_conditions(context) else None
+
+    async def _create_linked(
+        self, call: Call, request: CreateFileRequest, writer: Writer
+    ) -> messages.CreateFilePResponse:
+        """Like `_create`, for a file that may be a passed part of a multipart upload.
+
+        A secure worker has the leader check each step of a caller that is not a server. Such a part would fail if a
+        fail-over lost its reservation, and a tag would let its writer skip a check. So it gets neither.
+        """
+        with self._master.view() as context:
+            folder_id = bucket_uploads.passing_folder(context, request.path)
+            is_trusted = not context.settings.is_secure or call.identity.is_node
+            tag = bucket_uploads.tag_of(context, folder_id) if folder_id is not None and is_trusted else b""
+        if folder_id is not None and not is_trusted:
+            writer = replace(writer, can_start_over=False)
+        reply = await self._create(call.user, request, writer)
+        if tag:
+            reply.uploadTag = tag
+        return reply
 
     async def _create(self, user: str, request: CreateFileRequest, writer: Writer) -> messages.CreateFilePResponse:
         """Create or reserve a file, as `create_protocol` decides; the status in the reply has the path that it got."""
