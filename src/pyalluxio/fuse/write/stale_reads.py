@@ -52,7 +52,8 @@ class StaleReads:
         try:
             await fs.delete(path, part_of=named_path)
         except OtherVersionKept:
-            if read is None or (found := await shown_file(fs, path)) is None or not _is_version_of(read, found):
+            found = None if read is None else await shown_file(fs, path)
+            if read is None or found is None or not _has_content_of(read, found):
                 raise
             await fs.delete(path, part_of=named_path, file_id=found.file_id)
 
@@ -63,15 +64,14 @@ class StaleReads:
         found = await shown_file(self._tree.fs, path)
         if found is None or not found.loaded_id:
             return False  # what the cluster's own clients write is never hidden
-        if _is_version_of(read, found):
+        if found.origin_id == read.attributes.version.origin_id or _has_content_of(read, found):
             return False
         shown_until_s = time() - (monotonic() - read.known_s) + SLACK_S
         return found.last_modification_time_ms <= shown_until_s * 1000
 
 
-def _is_version_of(read: Node, found: FileInfo) -> bool:
-    is_same_file = found.origin_id == read.attributes.version.origin_id
-    return is_same_file or fingerprint.is_same_content(read.attributes.ufs_fingerprint, found.ufs_fingerprint)
+def _has_content_of(read: Node, found: FileInfo) -> bool:
+    return fingerprint.is_same_content(read.attributes.ufs_fingerprint, found.ufs_fingerprint)
 
 
 def _was_read(node: Node) -> bool:
