@@ -181,7 +181,7 @@ class Hits:
         self._workers: list[WorkerInfo] | None = None
         self._listed_until_s = -math.inf
         self._holders: list[WorkerInfo] = []  # of leases
-        self._cluster_id = ""
+        self.cluster_id = ""
         self._routes: dict[int, _Route] = {}  # by slot
         self._kept: dict[str, _Status] = {}  # by path
         self._kept_bytes = 0
@@ -213,7 +213,7 @@ class Hits:
     async def _ask(self, route: _Route, path: str, status: _Status, flags: int, offset: int, length: int) -> Hit | None:
         """status  the one that is kept for the path"""
         address, channel, bytes_max, is_elsewhere = route
-        silent, name = self._context.silent, (self._cluster_id + path).encode()
+        silent, name = self._context.silent, (self.cluster_id + path).encode()
         if silent.is_suspect(address) and (not self._is_reading_owned or silent.has_stalled(address)):
             return None
         is_counted = is_elsewhere and not flags & NO_CACHE
@@ -309,12 +309,18 @@ class Hits:
         local = next(filter(context.settings.locality.is_local, self.live), None)
         holders = [worker for worker in workers if worker.holds_leases]
         if holders:
-            self._cluster_id = holders[0].cluster_id
+            self.cluster_id = holders[0].cluster_id
         if local != self.local or _claims(holders) != _claims(self._holders):
             self.local, self._holders = local, holders
             self._routes, self._kept, self._kept_bytes = {}, {}, 0
             self._failed = {address: at_s for address, at_s in self._failed.items() if address in self.live}
         self._workers = workers
+
+    async def worker_of(self, path: str) -> WorkerAddress | None:
+        """Return the worker that owns a path; None without leases, and if it has failed here."""
+        await self.follow_workers()
+        route = self._routes.get(slot := slot_of(path.encode())) or await self._route_of(slot)
+        return None if route is None or route.address in self._failed else route.address
 
     async def _list_workers(self) -> None:
         try:

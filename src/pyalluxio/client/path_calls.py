@@ -48,6 +48,7 @@ if TYPE_CHECKING:
     from pyalluxio.client.policy import Policy
     from pyalluxio.client.read.file_reader import AsyncFileReader
     from pyalluxio.client.write.file_writer import AsyncFileWriter
+    from pyalluxio.client.write.owned import Result
     from pyalluxio.conf import Configuration
     from pyalluxio.wire.gen.block_worker_pb2 import CopyOf
 
@@ -75,6 +76,10 @@ class OpenedFile(NamedTuple):
         if self.version.data is not None:
             reader.hold(self.version.data)
         return reader
+
+
+# The options of `write_bytes` that an object without an inode can follow.
+_WITHOUT_INODE = frozenset({"write_type", "recursive", "overwrite", "length_bytes", "expected_bytes"})
 
 
 class _InternalOptions(NamedTuple):
@@ -484,7 +489,13 @@ class PathCalls:
         A symbolic link in a folder is deleted without what it points to. A program that deletes a tree path by path
         names that tree in `part_of`: a path behind a link in it then raises PermissionDenied.
         """
+        from pyalluxio.client.write.owned import Outcome
+
         path = self._path(path)
+        is_plain = not (alluxio_only or as_key or delete_mount_point) and file_id is None
+        outcome = await self._context.owned_changes.delete(path) if is_plain else Outcome.UNCHANGED
+        if outcome is Outcome.DONE:
+            return
         wanted = options.delete(
             self._defaults_at(path),
             recursive=recursive,
@@ -501,6 +512,9 @@ class PathCalls:
         try:
             async with self._naming_files_on_the_way(path):
                 await self._master.delete(path, wanted)
+        except NotFound:
+            if outcome is Outcome.UNCHANGED:
+                raise
         except NewestVersionAway:
             if not await self._returns_to_a_worker(path):
                 raise
@@ -860,13 +874,36 @@ class PathCalls:
 
     async def write_bytes(self, path: StrPath, data: Buffer, **wanted: Unpack[WriteArguments]) -> None:
         """Create a file with this content, retrying if a worker fails; the options are those of `create_file`."""
+        from pyalluxio.client.write.owned import Outcome, require_own
+
+        view = memoryview(data).cast("B")  # type: ignore[arg-type]  # see `Buffer`
+        result = await self._write_at_worker(path, view, wanted)
+        if result.outcome is Outcome.DONE:
+            return
+        try:
+            await self._write_with_inode(path, view, wanted)
+        except AlreadyExists:
+            if result.outcome is Outcome.UNCHANGED or wanted.get("overwrite"):
+                raise
+            await require_own(self, self._path(path), view, result, is_conditional=wanted.get("overwrite") is False)
+
+    async def _write_at_worker(self, path: StrPath, data: memoryview, wanted: WriteArguments) -> Result:
+        from pyalluxio.client.write.owned import Outcome, Result
+
+        if any(value is not None for name, value in wanted.items() if name not in _WITHOUT_INODE):
+            return Result(Outcome.UNCHANGED)
+        path = self._new_path(path)
+        write_type = wanted.get("write_type") or (await self._context.defaults_for_write(path)).write_type
+        may_overwrite = bool(wanted.get("overwrite"))
+        return await self._context.owned_changes.write(path, data, write_type, may_overwrite=may_overwrite, xattr={})
+
+    async def _write_with_inode(self, path: StrPath, view: memoryview, wanted: WriteArguments) -> None:
         from pyalluxio.client.write.whole_file import write_whole
 
         async def fill(writer: AsyncFileWriter) -> None:
             await writer.write(view)
 
-        view = memoryview(data).cast("B")  # type: ignore[arg-type]  # see `Buffer`
-        wanted |= {"length_bytes": len(view), "deferred": True}
+        wanted = wanted | {"length_bytes": len(view), "deferred": True}
         races = OVERWRITE_RACES_MAX if wanted.get("overwrite") and wanted.get("if_file_id") is None else 0
         for races_left in range(races, -1, -1):
             writer = await self.create_file(path, **wanted)

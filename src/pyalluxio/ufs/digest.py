@@ -36,6 +36,13 @@ class Digest(UfsWriter):
         return digest
 
     @classmethod
+    def of_bytes(cls, data: bytes) -> Digest:
+        """Return the digest of a whole file."""
+        digest = cls()
+        digest._add(data)
+        return digest
+
+    @classmethod
     def of_all(cls, parts: Iterable[Digest]) -> Digest:
         """Return the digest of several whole files, one after the other."""
         whole, low, high = cls(), 1, 0
@@ -50,9 +57,12 @@ class Digest(UfsWriter):
     def __str__(self) -> str:
         return f"{self.crc32c:08x}{self._adler:08x}" + (f"@{self.start}" if self.start else "")
 
-    async def write(self, data: bytes | memoryview) -> None:
+    def _add(self, data: bytes | memoryview) -> None:
         self.crc32c, self._adler = google_crc32c.extend(self.crc32c, data), zlib.adler32(data, self._adler)
         self.end += len(data)
+
+    async def write(self, data: bytes | memoryview) -> None:
+        self._add(data)
         if self._writer is not None:
             await self._writer.write(data)
 

@@ -42,6 +42,8 @@ SERVICES: dict[str, str] = {
     "pyalluxio.block.HoldService": "hold",
     "pyalluxio.session.SessionService": "session",
     "pyalluxio.block.SmallBlockService": "small_block",
+    "pyalluxio.change.ChangeService": "owned_change",
+    "pyalluxio.change.ObjectService": "owned_change",
     "pyalluxio.copy.CopyService": "copy",
     "pyalluxio.join.JoinService": "join",
     "pyalluxio.keys.HiddenKeyService": "hidden_keys",

@@ -165,6 +165,17 @@ class PathLocks:
         """
         return _Holding(self, tuple(paths), timeout_s, is_shared=is_shared)
 
+    def take_if_free(self, path: str) -> PathLock | None:
+        """Return an exclusive lock if that needs no wait; `give_back` ends it. Raises Busy."""
+        lock = self._ask((path,), is_shared=False)
+        if lock.is_granted:
+            return lock
+        self._leave(lock)
+        return None
+
+    def give_back(self, lock: PathLock) -> None:
+        self._leave(lock)
+
     def _ask(self, paths: tuple[str, ...], *, is_shared: bool) -> PathLock:
         """Return a lock that is granted, or waits."""
         if len(self) >= self._locks_max:

@@ -294,12 +294,14 @@ class Ledger:
         holders = set(self.keepers_at(top, is_tree=True))
         return self._send([top + RELEASE], holders, now_s) if holders else None
 
-    def claim(self, claimed: Mapping[str, bool], now_s: float) -> list[Recall | None]:
+    def claim(self, claimed: Mapping[str, bool], now_s: float, but_from: int = 0) -> list[Recall | None]:
         """Take paths from their owners, each as a name or as a tree; return what their change has to wait for."""
         recalls: list[Recall | None] = []
         new: dict[int, dict[str, bool]] = {}
         for path, is_tree in claimed.items():
             for holder in self._with_slot(path, is_tree):
+                if holder == but_from:
+                    continue
                 if (earlier := self.loans[holder].claim_at(path, is_tree=is_tree)) is None:
                     new.setdefault(holder, {})[path] = is_tree
                 else:

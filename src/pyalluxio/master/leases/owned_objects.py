@@ -138,6 +138,9 @@ class OwnedObjects:
     def _dropped_void(self, path: str, _: object) -> None:
         self._recalls.ledger.unheard.cover(paths.parent(path))
 
+    def forget_version(self, path: str) -> None:
+        self._void.pop(path, None)
+
     def void_below(self, folder: str) -> list[str]:
         is_removed = self._metadata.times.is_removed
         below = (each for path, each in self._void.items() if paths.is_below(path, folder))

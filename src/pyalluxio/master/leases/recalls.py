@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterable, Sequence
 
 from msgspec import Struct
 
+from pyalluxio import path as paths
 from pyalluxio.errors import NotLeader
 from pyalluxio.journal.entries import LeaseEntry
 from pyalluxio.master.commit.batch import Batch
@@ -122,6 +123,14 @@ class Recalls:
         now_s = self._now_s()
         probes = [ledger.probe_owners(path, now_s) for path in named]
         return self._wait_for([*probes, *ledger.claim(dict.fromkeys(named, False), now_s)])
+
+    def claiming_changed(self, changed: Sequence[str], holder: int) -> asyncio.Future[None] | None:
+        """Claim the objects that a holder has changed from all others, and the names of their folders from all."""
+        ledger = self.ledger
+        now_s = self._now_s()
+        folders = with_folder_names(dict.fromkeys({paths.parent(path) for path in changed} - {paths.ROOT}, False))
+        claims = ledger.claim(folders, now_s)
+        return self._wait_for([*claims, *ledger.claim(dict.fromkeys(changed, False), now_s, but_from=holder)])
 
     def before_proposal(self, batch: Batch) -> asyncio.Future[None] | None:
         ledger = self.ledger

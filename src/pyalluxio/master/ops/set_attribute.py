@@ -9,7 +9,7 @@ No attribute changes the modification time, by which programs find the newest fi
 
 from __future__ import annotations
 
-from collections.abc import Generator, Mapping
+from collections.abc import Generator, Iterable, Mapping
 
 from msgspec import Struct, field
 from msgspec.structs import replace
@@ -500,6 +500,13 @@ def _change_attributes(
         rewritten_objects.note_own_write(context, inode, path)
     if entry != UpdateInodeEntry(id=inode.id):
         context.emit(entry)
+
+
+def touch_folders(context: OpContext, folder_ids: Iterable[int]) -> None:
+    """Advance the modification times of some folders."""
+    for folder_id in sorted(folder_ids):
+        if (folder := context.tx.get(INODES, folder_id)) is not None and folder.last_modified_ms < context.now_ms:
+            context.emit(UpdateInodeEntry(id=folder_id, last_modification_time_ms=context.now_ms))
 
 
 def set_access_times(context: OpContext, times_ms: Mapping[int, int]) -> None:

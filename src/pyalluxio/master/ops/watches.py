@@ -12,7 +12,7 @@ from pyalluxio.master.ops.load_metadata import FoundStatus
 from pyalluxio.master.ops.publication_state import Holder, Kind, Publication
 from pyalluxio.master.state import acl as acls
 from pyalluxio.master.state.inode_tree import inode_at
-from pyalluxio.master.state.tx import INODES
+from pyalluxio.master.state.tx import INODES, PUBLICATIONS
 
 _NO_FILE = ROOT_INODE_ID
 
@@ -45,6 +45,18 @@ def begin(context: OpContext, entry: PublicationEntry, *, is_final: bool, writte
             keeps_acl=is_there,
         )
     context.emit(replace(entry, is_final=is_final))
+
+
+def begin_at(context: OpContext, path: str, number: int, length_bytes: int, digest: str) -> PublicationEntry | None:
+    """Watch the key of a write that has had no publication; return None if it is watched already."""
+    if context.tx.get(PUBLICATIONS, (_NO_FILE, number)) is not None:
+        return None
+    mount_id = context.mounts.mount_of(path).mount_id
+    entry = PublicationEntry(
+        _NO_FILE, number, Kind.WATCH.value, mount_id, path, length_bytes, "", digest, is_final=True
+    )
+    context.emit(entry)
+    return entry
 
 
 def is_unclaimed(context: ReadContext, entry: PublicationEntry, found: FoundStatus | None) -> bool:

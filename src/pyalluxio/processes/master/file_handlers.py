@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable
 
 from pyalluxio.master.master import Master
 from pyalluxio.master.rpc.files import file_service
+from pyalluxio.master.rpc.files.change_service import ChangeService
 from pyalluxio.master.rpc.files.file_service import FileSystemMasterClientService
 from pyalluxio.master.rpc.files.hidden_key_service import HiddenKeyService
 from pyalluxio.master.rpc.files.info_bytes import InfoBytes
@@ -21,6 +22,7 @@ from pyalluxio.web.actions.job_actions import Audit, without_audit
 from pyalluxio.wire import hidden_keys, holds, leases, sessions
 from pyalluxio.wire.auth import grants
 from pyalluxio.wire.gen.file_system_master_pb2 import CreateFilePRequest
+from pyalluxio.wire.owned_changes import CHANGES
 from pyalluxio.wire.server.dispatcher import OnRefused
 from pyalluxio.wire.server.handlers import Call, Handler, checked, handlers_of
 from pyalluxio.wire.server.own_cluster import of_own_cluster
@@ -74,6 +76,9 @@ def file_handlers(master: Master, of_workers: Callable[[str, object], list[Handl
         master.conf, master.file_system, master.metadata, master.recalls, master.leases, service.grants
     )
     guarded += of_workers(leases.SERVICE, leasing)
+    changing = ChangeService(master.file_system, master.metadata, master.recalls, master.leases)
+    guarded += [each for each in of_workers(CHANGES, changing) if each.method.name == "AskAndTell"]
+    guarded += [each for each in handlers_of(CHANGES, changing) if each.method.name == "ReportDoubt"]
     guarded += master.calls.guarded(of_workers(hidden_keys.TICKETS, keys))
     audited = _audited(master)
     return guarded if audited is None else audited.all(guarded)

@@ -17,6 +17,7 @@ from pyalluxio.wire.blocks.small_blocks import FIRST_READS
 from pyalluxio.wire.gen.common_pb2 import BlockLocation
 from pyalluxio.wire.hidden_keys import TRANSFERS as KEY_TRANSFERS
 from pyalluxio.wire.leases import OWNERS
+from pyalluxio.wire.owned_changes import OBJECTS
 from pyalluxio.wire.server.handlers import Handler, handlers_of
 from pyalluxio.wire.server.server import Server
 from pyalluxio.worker.disk.extensions import Extensions
@@ -27,6 +28,7 @@ from pyalluxio.worker.disk.scrub import BackgroundScrub
 from pyalluxio.worker.leases.table import LeaseTable
 from pyalluxio.worker.masters.persist import Persister
 from pyalluxio.worker.metrics import BYTES_WRITTEN_PER_UFS, WorkerMetrics
+from pyalluxio.worker.objects.changes import Changes
 from pyalluxio.worker.objects.copies import Copies
 from pyalluxio.worker.objects.loads import ObjectLoads
 from pyalluxio.worker.objects.owner_service import OwnerService
@@ -87,7 +89,10 @@ class DataPath:
         self._extensions = Extensions(self._new_blocks, masters.reporting.may_grow_files)
         self._hosts = TransferHosts(self._mounts, partial(metrics.add, BYTES_WRITTEN_PER_UFS))
         on_exit.push_async_callback(self._hosts.close)
-        self._writes, self.persister = self._write_path()
+        uploader = Uploader(
+            self._readers, self._mounts, metrics, channel_options(conf, streaming=True), self._hosts.anywhere
+        )
+        self._writes, self.persister = self._write_path(uploader)
         self._reads, self.cache_requests = self._read_path(ufs_blocks, on_exit)
         short_circuit = ShortCircuit(self._new_blocks, masters.lengths.length_of, masters.reporting.commit, metrics)
         self._access = (
@@ -102,9 +107,12 @@ class DataPath:
         self._owner = OwnerService(
             masters.renewals, self.hits.lookups.pages, self._reads.fetches, loads, self._report_to_all
         )
+        changes = Changes(masters.renewals, self.hits.lookups, uploader, self._new_blocks, metrics)
+        on_exit.push_async_callback(changes.close)
         self.handlers = [
             *self._guarded_handlers(short_circuit),
             *handlers_of(OWNERS, self._owner),
+            *handlers_of(OBJECTS, changes),
             *handlers_of(KEY_TRANSFERS, KeyTransfers(link, self._mounts)),
         ]
 
@@ -121,10 +129,8 @@ class DataPath:
             for each in self._readers.blocks.store.locations
         ]
 
-    def _write_path(self) -> tuple[WriteStreams, Persister]:
+    def _write_path(self, uploader: Uploader) -> tuple[WriteStreams, Persister]:
         conf, masters, metrics = self._conf, self._masters, self._metrics
-        peer_options = channel_options(conf, streaming=True)
-        uploader = Uploader(self._readers, self._mounts, metrics, peer_options, self._hosts.anywhere)
         persister = Persister(
             masters.link,
             masters.worker_id,

@@ -8,6 +8,7 @@ from xml.etree.ElementTree import Element
 
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.shown_status import shown_file
+from pyalluxio.client.write.owned import Outcome
 from pyalluxio.errors import (
     AlluxioError,
     FailedPrecondition,
@@ -36,11 +37,12 @@ async def delete(request: Request) -> None:
     if any(name in headers for name in _OTHER_CONDITIONS):
         raise _other_condition()
     only_etag = headers.get("if-match")
-    path = await _delete(request, request.address, only_etag, await _status(request, request.address, only_etag))
-    if path is None:
-        await request.bucket()
-    else:
-        await folders.prune(request, [path])
+    if not await _is_deleted_by_worker(request, request.address, only_etag):
+        path = await _delete(request, request.address, only_etag, await _status(request, request.address, only_etag))
+        if path is None:
+            await request.bucket()
+        else:
+            await folders.prune(request, [path])
     await request.exchange.answer(204)
 
 
@@ -62,10 +64,11 @@ async def delete_many(request: Request) -> None:
         try:
             try:
                 _require_known_options(wanted)
-                found = await _status(request, address, only_etag)
+                is_deleted = await _is_deleted_by_worker(request, address, only_etag)
+                found = None if is_deleted else await _status(request, address, only_etag)
             finally:
                 await together.wait()
-            path = await _delete(request, address, only_etag, found)
+            path = None if is_deleted else await _delete(request, address, only_etag, found)
         except (AlluxioError, Refusal) as error:
             refusal = Refusal.of(error)
             reports[number] = documents.group("Error", documents.fields(Key=key, Code=refusal.code, Message=str(error)))
@@ -100,6 +103,13 @@ def _require_known_options(wanted: Element) -> None:
 
 def _below(request: Request, key: str) -> str:
     return f"{request.address.bucket_path}/{key}"
+
+
+async def _is_deleted_by_worker(request: Request, address: Address, only_etag: str | None) -> bool:
+    """Have the worker of its path delete a key, if it owns the object."""
+    if address.path is None or address.is_folder or only_etag is not None or not request.settings.deletes_stored:
+        return False
+    return await request.fs.context.owned_changes.delete(address.path, is_key=True) is Outcome.DONE
 
 
 async def _delete(

@@ -14,6 +14,7 @@ from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.hidden_keys import NewObject
 from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.client.write.new_file import require_options
+from pyalluxio.client.write.owned import Outcome, require_own
 from pyalluxio.client.write.passed_parts import Credit, Write
 from pyalluxio.client.write.whole_file import write_whole
 from pyalluxio.errors import (
@@ -54,18 +55,42 @@ async def put(request: Request) -> None:
         await payload.whole(0)
         await write_marker(request, xattr)
     else:
-        write_body, is_repeatable = await body_writer(payload)
+        held = await _held_body(payload)
+        is_held = held is not None
+        write_body = _body_writer(payload, held)
 
         async def fill(writer: AsyncFileWriter) -> None:
             await write_body(writer.write, writer.credit)
             writer.set_xattr({**attributes.filled(xattr), ETAG: payload.md5.encode()})
 
-        etag = await write_any(
-            request, fill, payload.length, xattr, is_repeatable=is_repeatable, deferred=is_repeatable
-        )
+        async def write_with_inode() -> str | None:
+            return await write_any(request, fill, payload.length, xattr, is_repeatable=is_held, deferred=is_held)
+
+        etag = await (write_with_inode() if held is None else _write_small(request, held, xattr, write_with_inode))
     await request.exchange.answer(
         200, headers={"etag": f'"{etag or payload.md5}"', **payload.checksums, **attributes.encryption_headers(xattr)}
     )
+
+
+async def _write_small(
+    request: Request, data: bytes, xattr: Mapping[str, bytes], write_with_inode: Callable[[], Awaitable[str | None]]
+) -> str | None:
+    """Have the worker of its path store an object, or else the leader. Return the ETag if the bucket has chosen it."""
+    address, (only_new, if_match) = request.address, conditions.of_write(request.exchange.headers)
+    if address.path is None or address.is_folder or if_match is not None or xattr.get(REQUESTED):
+        return await write_with_inode()
+    result = await request.fs.context.owned_changes.write(
+        address.path, data, await request.write_type(), may_overwrite=not only_new, xattr=of_object(xattr), is_key=True
+    )
+    if result.outcome is Outcome.DONE:
+        return result.etag
+    try:
+        return await write_with_inode()
+    except Refusal as refusal:
+        if result.outcome is Outcome.UNCHANGED or refusal.code != "PreconditionFailed":
+            raise
+    await require_own(request.fs, address.path, data, result, is_conditional=True)
+    return None
 
 
 def payload_of(request: Request) -> Payload:
@@ -77,9 +102,16 @@ def payload_of(request: Request) -> Payload:
 
 async def body_writer(payload: Payload) -> tuple[Callable[[Write, Credit], Awaitable[None]], bool]:
     """Return the function that writes a body, and whether it may be called again."""
-    is_small = payload.length is not None and payload.length <= HELD_BYTES_MAX
-    held = await payload.whole(HELD_BYTES_MAX) if is_small else None
+    held = await _held_body(payload)
+    return _body_writer(payload, held), held is not None
 
+
+async def _held_body(payload: Payload) -> bytes | None:
+    is_small = payload.length is not None and payload.length <= HELD_BYTES_MAX
+    return await payload.whole(HELD_BYTES_MAX) if is_small else None
+
+
+def _body_writer(payload: Payload, held: bytes | None) -> Callable[[Write, Credit], Awaitable[None]]:
     async def write_body(write: Write, credit: Credit) -> None:
         if held is not None:
             await write(held)
@@ -87,7 +119,7 @@ async def body_writer(payload: Payload) -> tuple[Callable[[Write, Credit], Await
             async for piece in payload.pieces(credit):
                 await write(piece)
 
-    return write_body, is_small
+    return write_body
 
 
 async def fill_with(writer: AsyncFileWriter, source: Source, xattr: Mapping[str, bytes]) -> str:

@@ -95,18 +95,20 @@ class OpenRequest(_message.Message):
     def __init__(self, holder: _Optional[int] = ..., questions: _Optional[_Iterable[_Union[Question, _Mapping]]] = ..., ownsObjects: _Optional[bool] = ..., wantedIds: _Optional[int] = ..., movedVersion: _Optional[int] = ...) -> None: ...
 
 class Question(_message.Message):
-    __slots__ = ("path", "user", "flags", "acls", "seen")
+    __slots__ = ("path", "user", "flags", "acls", "seen", "isForChange")
     PATH_FIELD_NUMBER: _ClassVar[int]
     USER_FIELD_NUMBER: _ClassVar[int]
     FLAGS_FIELD_NUMBER: _ClassVar[int]
     ACLS_FIELD_NUMBER: _ClassVar[int]
     SEEN_FIELD_NUMBER: _ClassVar[int]
+    ISFORCHANGE_FIELD_NUMBER: _ClassVar[int]
     path: str
     user: str
     flags: int
     acls: bytes
     seen: Version
-    def __init__(self, path: _Optional[str] = ..., user: _Optional[str] = ..., flags: _Optional[int] = ..., acls: _Optional[bytes] = ..., seen: _Optional[_Union[Version, _Mapping]] = ...) -> None: ...
+    isForChange: bool
+    def __init__(self, path: _Optional[str] = ..., user: _Optional[str] = ..., flags: _Optional[int] = ..., acls: _Optional[bytes] = ..., seen: _Optional[_Union[Version, _Mapping]] = ..., isForChange: _Optional[bool] = ...) -> None: ...
 
 class OpenResponse(_message.Message):
     __slots__ = ("openings", "leases", "permits", "slots", "leadership", "containers", "movedIds", "movedVersion", "sequence")

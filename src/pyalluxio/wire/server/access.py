@@ -106,6 +106,7 @@ RULES: Final[dict[str, dict[Rule, str]]] = {
     "pyalluxio.storage.StorageLimitService": {NODE: "TakeAllowance"},
     "pyalluxio.block.GrantService": {NODE: "Authorize"},
     "pyalluxio.lease.LeaseService": {NODE: "GetPage OpenFiles RenewLease ReportReads"},
+    "pyalluxio.change.ChangeService": {NODE: "AskAndTell", WRITER: "ReportDoubt"},
     "pyalluxio.lease.OwnerService": {
         NODE: "CheckLoaded ComparePage FindObjects FreeObjects HandOver LoadObjects SumFolders"
     },
@@ -129,6 +130,7 @@ RULES: Final[dict[str, dict[Rule, str]]] = {
     "pyalluxio.block.FirstReadService": {READER: "AwaitCached"},
     "pyalluxio.block.SmallBlockService": {READER: "FetchAhead", WRITER: "PutBlock PutFile"},
     "pyalluxio.keys.KeyTransferService": {READER: "ReadKey", WRITER: "WriteKey"},  # with a ticket of the leader
+    "pyalluxio.change.ObjectService": {WRITER: "ChangeObject"},  # the leader checks each change
     "pyalluxio.copy.CopyService": {NODE: "Copy"},
     "pyalluxio.problems.StorageCheckService": {WRITER: "CheckStorage"},  # its handler admits nodes and superusers
 }

@@ -234,6 +234,12 @@ class Catalog:
             self.unwanted.append(row.block_id)
             self.forgotten.cover(parent(path))
 
+    def supersede(self, path: str) -> None:
+        """Delete the row of an object that this worker has replaced or deleted. Nothing is forgotten by that."""
+        if (row := self.get(path)) is not None:
+            self.remove([(path, row)], keeps_blocks=True)
+            self.unwanted.append(row.block_id)
+
     def release(self, rows: Sequence[tuple[str, Row]]) -> None:
         """Delete rows whose ids have inodes, and have their blocks reported."""
         self.remove(rows, keeps_blocks=True)

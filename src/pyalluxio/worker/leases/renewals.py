@@ -233,6 +233,11 @@ class Renewals:
     def note_sequence(self, sequence: int) -> None:
         self._tenure.note_sequence(sequence)
 
+    @property
+    def has_time_left(self) -> bool:
+        """Whether the lease runs at this moment."""
+        return boot_time_s() < self._tenure.until_s
+
     async def is_running(self) -> bool:
         """Note a reader, and return whether the lease has time left. An idle worker renews it first."""
         self._count(0)

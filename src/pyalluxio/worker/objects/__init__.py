@@ -14,6 +14,8 @@
 | `pages` | answers lookups from the leader's listings |
 | `loads` | caches the objects that a load job has listed |
 | `passed_folders` | the answer for a folder on the way to a file |
+| `changes` | writes and deletes them |
+| `change_calls` | asks and tells the leader about that |
 | `owner_service` | the leader's calls |
 | `cached_objects` | those of them that find and free blocks |
 | `copies` | gives their bytes to reads that come with another id |

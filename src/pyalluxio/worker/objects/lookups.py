@@ -83,9 +83,9 @@ class Lookups:
         self._fetches = reads.fetches
         self._contents = Contents(reads)
         self._loaded = LoadedFiles(table, self._contents, reads.fetches, mounts)
-        self._questions = Questions(table, renewals)
-        self.pages = Pages(renewals, self._questions, mounts)
-        self._requests = Requests(renewals, self._questions, self.pages, self._contents, reads.fetches, mounts)
+        self.questions = Questions(table, renewals)
+        self.pages = Pages(renewals, self.questions, mounts)
+        self.requests = Requests(renewals, self.questions, self.pages, self._contents, reads.fetches, mounts)
         self._look_counts: BoundedMap[str, int] = BoundedMap(FOLDERS_MAX)
 
     async def find(self, identity: Identity, path: str, wish: Wish, get: Getter) -> Answer | None:
@@ -200,9 +200,9 @@ class Lookups:
     def _add_leased_facts(self, facts: Facts, reader: Reader, lease: FolderLease) -> None:
         path = reader.path
         is_too_long = reader.listed is not None and reader.listed.length > lease.form.length_max
-        facts.is_requested = path in self._requests.under_way
+        facts.is_requested = path in self.requests.under_way
         facts.has_room = not is_too_long and (facts.known is not None or not self._catalog.is_full)
-        facts.has_id = self._questions.has_ids()
+        facts.has_id = self.questions.has_ids()
         if facts.is_folder or facts.state in (RowState.ABSENT, RowState.VOID):
             facts.page = self.pages.kept(lease, path)
             facts.has_had_misses = self.pages.has_had_misses(path)
@@ -239,7 +239,7 @@ class Lookups:
         limit = min(wish.fetched_bytes_max, lease.form.block_size)
         if reader.listed is not None:
             return min(reader.listed.length, limit)
-        return steps.expected_bytes(self._requests.latest_lengths(lease), limit)
+        return steps.expected_bytes(self.requests.latest_lengths(lease), limit)
 
     # --- hits and requests ------------------------------------------------------------------------------------------
 
@@ -267,7 +267,7 @@ class Lookups:
         return Answer(file, is_fetched=True, data=await self._contents.read(file, wish))
 
     async def _share_request(self, lookup: _Lookup) -> None:
-        request = lookup.request = self._requests.under_way[lookup.reader.path]
+        request = lookup.request = self.requests.under_way[lookup.reader.path]
         await asyncio.wait((request.ended,))
         lookup.outcome = Outcome.SHARED_MISSING if request.is_missing else Outcome.SHARED
 
@@ -275,21 +275,21 @@ class Lookups:
         """A reader that has the id of the block already waits for this GET, too."""
         refetched = facts.known if facts.fetched_bytes else None
         with self._fetches.loading(refetched.row.block_id, is_patient=True) if refetched else nullcontext():
-            lookup.request = await self._requests.send(lookup.reader, lease, facts.fetched_bytes)
+            lookup.request = await self.requests.send(lookup.reader, lease, facts.fetched_bytes)
         lookup.outcome = Outcome.OWN_MISSING if lookup.request.is_missing else Outcome.OWN
 
     # --- pages ------------------------------------------------------------------------------------------------------
 
     def _record_listed(self, reader: Reader, lease: FolderLease, page: Page) -> None:
         version = page.versions[paths.name(reader.path)]
-        self._requests.note_length(reader, lease, version.length)
+        self.requests.note_length(reader, lease, version.length)
         if version.length > lease.form.length_max:
             raise Declined
         if not versions.record(self._catalog, lease, reader.path, version, page.confirmed_s, flags=reader.wish.flags):
             raise Declined
 
     async def _confirm_absence(self, lease: FolderLease, path: str) -> Answer:
-        if not await self._requests.is_absent(lease, path):
+        if not await self.requests.is_absent(lease, path):
             self.pages.drop(paths.parent(path))
             raise Declined
         self.pages.note_missing(lease, path, is_open=True)
@@ -298,7 +298,7 @@ class Lookups:
     # --- the leader -------------------------------------------------------------------------------------------------
 
     async def _ask(self, question: pb.Question) -> pb.Opening:
-        if (opening := await self._questions.ask(question)) is None:
+        if (opening := await self.questions.ask(question)) is None:
             raise Unanswered
         return opening
 
@@ -312,8 +312,8 @@ class Lookups:
         await self._ask(question)
 
     async def _get_ids(self) -> None:
-        await self._questions.ask(pb.Question())
-        if not self._questions.has_ids():
+        await self.questions.ask(pb.Question())
+        if not self.questions.has_ids():
             raise Unanswered
 
     async def _get_lease(self, lookup: _Lookup, facts: Facts) -> pb.Opening:

@@ -11,6 +11,7 @@ Rule 5: under `immutable` the leader lists only for users, since its page would 
         lists by itself, at the same price. It keeps no such page, but only confirms its void rows with it.
 Rule 6: the leader answers for a folder that it has found missing, since a GET there would only repeat its own request.
         So after a miss, the next new folder asks for a page before its first GET.
+Rule 7: this worker's own change of a name ends the pages of its folder, also those that are on their way.
 """
 
 from __future__ import annotations
@@ -22,6 +23,7 @@ from contextlib import suppress
 from msgspec import Struct, field
 
 from pyalluxio import path as paths
+from pyalluxio.concurrency.shielding import quiet_task, shield
 from pyalluxio.errors import AlluxioError
 from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.ufs.key_order import END, just_before
@@ -72,6 +74,8 @@ class Pages:
         self._questions = questions
         self._folders: BoundedMap[str, _Folder] = BoundedMap(FOLDERS_MAX, lambda _, folder: self._keep(folder, []))
         self.listed_meanwhile: dict[str, list[Version | None]] = {}  # for each path with a request under way
+        self._changed: BoundedMap[str, int] = BoundedMap(FOLDERS_MAX)  # the stamp of this worker's last change there
+        self._listing: dict[str, asyncio.Future[pb.Page | None]] = {}  # for changes, by folder
         self._name_count = 0
         self._miss_credit = 0  # so many new folders ask for a page first
 
@@ -131,7 +135,23 @@ class Pages:
             folder.calling.set()
             folder.calling = None
 
+    async def have_listed(self, path: str) -> None:
+        """Have the leader list the folder of a path that is about to be written. All writers there share the call."""
+        directory = paths.parent(path)
+        if (listing := self._listing.get(directory)) is None:
+            request = pb.PageRequest(holder=self._renewals.last.holder, path=path, mayList=True)
+            listing = self._listing[directory] = quiet_task(self._questions.call(GET_PAGE, request))
+            listing.add_done_callback(lambda _: self._listing.pop(directory))
+        await shield(listing)
+
+    def note_change(self, path: str) -> None:
+        """Apply rule 7, once the leader has heard of a change."""
+        self.drop(directory := paths.parent(path))
+        self._changed[directory] = self._catalog.leases.next_stamp()
+
     def _add(self, folder: _Folder, page: Page) -> None:
+        if page.stamp < self._changed.get(page.folder, 0):
+            return
         if self._folders.get(page.folder) is folder:
             others = [each for each in folder.pages if each.upto <= page.after or each.after >= page.upto]
             self._keep(folder, [*others, page][-PAGES_PER_FOLDER_MAX:])

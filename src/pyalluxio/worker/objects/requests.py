@@ -11,8 +11,8 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import deque
-from collections.abc import Callable, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
 
 from msgspec import Struct
 
@@ -43,6 +43,7 @@ HEAD_TIMEOUT_S = STORAGE_WAIT_S - 1
 PAUSE_S = 2.0
 # Of the GETs under way. Most objects are far shorter than what is requested, and take no more than their length.
 REQUESTED_BYTES_MAX = 1 << 30
+NO_GET = Get(0, "", 0, with_attributes=False)
 
 
 class Declined(Exception):
@@ -74,7 +75,8 @@ class Reader(Struct):
 class Request:
     """A request to the bucket, and afterwards its result.
 
-    ended     is done when others need not wait for it any more
+    ended     is done when readers need not wait for it any more
+    left      is done when it is no longer under way
     block_id  of the `content`
     """
 
@@ -89,6 +91,7 @@ class Request:
         self.get = get
         self.is_get = get.length_max > 0
         self.ended: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        self.left: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self.listed_meanwhile: list[Version | None] = []
         self._contents = contents
 
@@ -107,6 +110,7 @@ class Request:
     def end(self) -> None:
         if self._keep_late is not None:
             self._keep_late(self.version)
+        self.left.set_result(None)
         if not self.is_void:
             self.ended.set_result(None)
 
@@ -152,11 +156,7 @@ class Requests:
         get = Get(form.mount_id, form.ufs_path(path), fetched_bytes, bool(reader.listed or flags & WITH_ATTRIBUTES))
         if self._requested_bytes + fetched_bytes > REQUESTED_BYTES_MAX or (not reader.listed and self._has_failed(get)):
             raise Declined
-        request = self.under_way[path] = Request(get, self._contents)
-        self._catalog.leases.requests[path] = request.void
-        self._pages.listed_meanwhile[path] = request.listed_meanwhile
-        self._requested_bytes += fetched_bytes
-        try:
+        with self.holding(path, get) as request:
             asked = self._renewals.now()
             asked_s = self._catalog.now_s()
             request.version = await self._ask_bucket(reader, request)
@@ -170,8 +170,18 @@ class Requests:
             if old is not None and not is_news and not request.is_get:
                 self._renewals.note_check(path, asked, has_waited=not flags & IS_AHEAD, is_owned=True)
             return request
+
+    @contextmanager
+    def holding(self, path: str, get: Get = NO_GET) -> Iterator[Request]:
+        """Give the one request for a path that has none under way. Claims and pages reach it, and lookups wait."""
+        request = self.under_way[path] = Request(get, self._contents)
+        self._catalog.leases.requests[path] = request.void
+        self._pages.listed_meanwhile[path] = request.listed_meanwhile
+        self._requested_bytes += get.length_max
+        try:
+            yield request
         finally:
-            self._requested_bytes -= fetched_bytes
+            self._requested_bytes -= get.length_max
             self._catalog.leases.requests.pop(path, None)
             del self._pages.listed_meanwhile[path]
             del self.under_way[path]

@@ -8,7 +8,7 @@ import time
 from contextlib import aclosing
 
 from pyalluxio.errors import Unavailable
-from pyalluxio.ids import block_id
+from pyalluxio.ids import BlockId, block_id
 from pyalluxio.ufs.attributes import AS_OF, as_xattr, dated
 from pyalluxio.ufs.fingerprint import written_hash
 from pyalluxio.ufs.objects.object_store import ObjectUfs
@@ -117,6 +117,18 @@ def note_open(row: Row, form: Form, flags: int) -> None:
         row.is_unopened = False
     if is_access_due(row, form, flags):
         row.accessed_ms = max(int(time.time() * 1000), row.modified_ms)
+
+
+def record_written(catalog: Catalog, lease: FolderLease, path: str, version: Version, new_id: BlockId) -> Row | None:
+    """Like `record`, for a version that this worker has just stored, and whose block has an id already."""
+    if not (stable_id := lease.stable_id(path, version.content_hash, version.length)):
+        return None
+    now_ms = int(time.time() * 1000)
+    found = version.length, version.modified_ms, version.content_hash, version.is_hash_opaque
+    xattr = None if version.xattr is None else dated(version.xattr, version.modified_ms, now_ms)
+    row = Row(new_id, *found, xattr, now_ms, now_ms, stable_id, b"", confirmed_s=catalog.now_s())
+    catalog.put(path, row, lease.form)
+    return row
 
 
 def record(

@@ -49,7 +49,11 @@ async def delete_key(master: FileSystemMaster, user: str, request: DeleteRequest
     except DirectoryNotEmpty:
         await _unmark(master, request.path)
         raise
-    path = paths.parent(request.path)
+    await forget_ended(master, paths.parent(request.path))
+
+
+async def forget_ended(master: FileSystemMaster, path: str) -> None:
+    """Remove a directory that has lost a key, and those above it, as far as their bucket no longer has them."""
     try:
         while await _forget_if_ended(master, path):
             path = paths.parent(path)

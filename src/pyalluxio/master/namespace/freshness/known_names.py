@@ -48,6 +48,10 @@ class KnownNames:
             self._began_empty.pop(inode.parent_id, None)
             self._dropped[path] = None
 
+    def note_unloaded_in(self, folder_id: int) -> None:
+        """Record that a directory has a name without an inode."""
+        self._began_empty.pop(folder_id, None)
+
     def clear(self) -> None:
         """Forget everything."""
         self._began_empty.clear()

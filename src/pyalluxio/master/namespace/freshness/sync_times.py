@@ -240,6 +240,11 @@ class SyncTimes:
         if is_listed or self.confirmed_s(path, top) != NEVER_S:
             self._invalid.add(path, math.nextafter(asked_s, NEVER_S))
 
+    def changed_by_worker(self, path: str, now_s: float) -> None:
+        """Like `forget`, also for requests that are under way. The worker that has made the change stays its owner."""
+        self.version += 1
+        self._invalid.add(path, self.stamp(now_s))
+
     def declare_stale(self, path: str, now_s: float) -> None:
         """Like `forget`, but the path is compared again even where answers never expire."""
         self.version += 1

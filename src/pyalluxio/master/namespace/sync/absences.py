@@ -106,6 +106,10 @@ class Absences:
         with suppress(InvalidPath), self._master.view() as context:
             self._known.dropped(context, path)
 
+    def note_unloaded_in(self, folder_id: int) -> None:
+        """Note that a worker has stored a file in a folder."""
+        self._known.note_unloaded_in(folder_id)
+
     def forgot(self, forgotten: Sequence[str]) -> None:
         """Note that the inodes of stored paths were dropped."""
         for directory in dict.fromkeys(map(paths.parent, forgotten)):

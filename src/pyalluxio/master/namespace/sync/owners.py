@@ -75,6 +75,9 @@ class Owners(Protocol):
     @property
     def loaded(self) -> Loaded: ...
 
+    def forget_version(self, path: str) -> None:
+        """Drop the record of an object that was handed over without getting an inode: its worker has changed it."""
+
     async def has_any_in(self, folder: str) -> bool:
         """Return whether a worker has an object below a folder."""
 

@@ -22,7 +22,7 @@ from msgspec.structs import replace
 from pyalluxio import path as paths
 from pyalluxio.concurrency.parallel import in_parallel
 from pyalluxio.errors import AlluxioError, Busy, DiskFull, InvalidPath, NotLeader, UfsFileDoesNotExist
-from pyalluxio.journal.entries import PERSISTED, UpdateInodeEntry
+from pyalluxio.journal.entries import PERSISTED
 from pyalluxio.master.commit.touched_paths import TouchedPaths
 from pyalluxio.master.commit.waits import Wait, waiting_for
 from pyalluxio.master.loop_budget import LoopBudget
@@ -37,10 +37,10 @@ from pyalluxio.master.namespace.sync.owners import GetOwners
 from pyalluxio.master.namespace.sync.replaced_copies import ReplacedCopies
 from pyalluxio.master.namespace.sync.sync_portion import Place, SyncPortion, SyncTally, cursor_of, place_of
 from pyalluxio.master.ops import load_metadata, sync_tree
-from pyalluxio.master.ops.context import OpContext
 from pyalluxio.master.ops.listed_entries import ListedEntries
 from pyalluxio.master.ops.listed_page import ListedPage
 from pyalluxio.master.ops.load_metadata import FoundStatus, LoadOptions
+from pyalluxio.master.ops.set_attribute import touch_folders
 from pyalluxio.master.ops.sync_tree import Applied, Area, Difference, Differences, Part, path_of
 from pyalluxio.master.ops.ufs_steps import StalePlan
 from pyalluxio.master.state.inode import Inode
@@ -474,7 +474,7 @@ class TreeSync:
             changed_ids = [inode.id for inode in inodes if inode.last_modified_ms < began_ms]
         if changed_ids:
             with suppress(DiskFull):
-                await self._master.write(None, functools.partial(_touch, inode_ids=changed_ids))
+                await self._master.write(None, functools.partial(touch_folders, folder_ids=changed_ids))
 
     def _is_newer(self, path: str, directory: Inode | None) -> bool:
         """Return whether a lookup has loaded a path since the time of its directory."""
@@ -846,9 +846,3 @@ class Listing:
         for touched in (self.touched, self._next_touched):
             self._locks.unwatch(touched)
         await self._pages.aclose()  # type: ignore[attr-defined]
-
-
-def _touch(context: OpContext, inode_ids: Collection[int]) -> None:
-    for inode_id in sorted(inode_ids):
-        if (inode := context.tx.get(INODES, inode_id)) is not None and inode.last_modified_ms < context.now_ms:
-            context.emit(UpdateInodeEntry(id=inode_id, last_modification_time_ms=context.now_ms))

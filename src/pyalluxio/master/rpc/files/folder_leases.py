@@ -67,7 +67,9 @@ class FolderLeases:
         self._options = load_metadata.LoadOptions(block_size_bytes)
         self._widening = Widening()
 
-    def offer(self, offers: dict[str, Offer], context: ReadContext, found: Lookup, holder: int, user: str) -> bool:
+    def offer(
+        self, offers: dict[str, Offer], context: ReadContext, found: Lookup, holder: int, question: pb.Question
+    ) -> bool:
         """Add a lease for a path without an inode, unless one of the others contains it; return whether it has one."""
         path = found.path
         metadata = self._metadata
@@ -76,7 +78,9 @@ class FolderLeases:
             ages = metadata.freshness.ages_at(context, path, Wanted())[0]
             mount = context.mounts.mount_of(path)
             bucket = metadata.keys.known_bucket(mount.mount_id)
-            if bucket is None or not self._is_worth_a_request(context, found, ages):
+            if bucket is None or not self._may_lend(context, found, ages):
+                return False
+            if not (question.isForChange or self._may_exist(context, found, ages)):
                 return False
             if not load_metadata.will_be_readable(context, path, bucket.implied, self._options):
                 return False
@@ -89,12 +93,10 @@ class FolderLeases:
             top, budget = self._widening.choose(holder, chain, self._master.clock.monotonic_s())
             inside = [offers.pop(each) for each in list(offers) if paths.is_below(each, top)]
             offers[top] = Offer(budget, top == path, {each for offer in inside for each in offer.users}, listed_bytes)
-        offers[top].users.add(user)
+        offers[top].users.add(question.user)
         return True
 
-    def _is_worth_a_request(self, context: ReadContext, found: Lookup, ages: Ages) -> bool:
-        mount = context.mounts.mount_of(found.path)
-        metadata = self._metadata
+    def _may_lend(self, context: ReadContext, found: Lookup, ages: Ages) -> bool:
         if (
             not ages.allow_folder_leases
             or self._supply.ids.is_exhausted
@@ -103,8 +105,12 @@ class FolderLeases:
             return False
         if self._master.locks.is_held(found.path):  # it may be getting an inode, and would be fetched again for that
             return False
-        if self._master.under_storages.health(mount.mount_id).is_away:
-            return False
+        return not self._master.under_storages.health(context.mounts.mount_of(found.path).mount_id).is_away
+
+    def _may_exist(self, context: ReadContext, found: Lookup, ages: Ages) -> bool:
+        """Return whether a reader's request to the bucket is worth sending."""
+        mount = context.mounts.mount_of(found.path)
+        metadata = self._metadata
         if metadata.times.is_absent(found.path_of(len(found.inodes)), mount.mount_id):  # a program polls for it
             return False
         is_final = not ages.opens_ask and metadata.absences.has_lacked(found, mount)

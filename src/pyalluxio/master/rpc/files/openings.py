@@ -151,7 +151,7 @@ class Openings:
         checks.check_traversal(context, found := lookup(context.tx, path))
         if (inode := found.inode) is None:
             if supply.owners.of(path) == worker_id:
-                opening.isLeased = self._folders.offer(offers, context, found, request.holder, question.user)
+                opening.isLeased = self._folders.offer(offers, context, found, request.holder, question)
             return
         if not (question.flags & FETCHES and _may_open(context, found)):
             return

@@ -1,0 +1,177 @@
+"""Has the worker of a path write or delete a small object, which then needs no inode and no commit.
+
+That takes one call (`worker/objects/changes.py`). The worker declines whatever is not plain, and after a failure nobody
+may know the outcome. In both cases the caller goes on by the leader's route, as for any other file.
+"""
+
+from __future__ import annotations
+
+import logging
+import secrets
+from collections.abc import Mapping
+from contextlib import suppress
+from enum import Enum, auto
+from typing import TYPE_CHECKING, NamedTuple, Protocol
+
+from pyalluxio import path as paths
+from pyalluxio.client.masters.master_client import OwnChanges
+from pyalluxio.client.policy import LocalUntilFull
+from pyalluxio.client.write.whole_file import MayHaveWon
+from pyalluxio.client.write.write_order import Change
+from pyalluxio.errors import (
+    AlluxioError,
+    InvalidArgument,
+    PermissionDenied,
+    Unauthenticated,
+    Unimplemented,
+)
+from pyalluxio.runtime.bounded_map import BoundedMap
+from pyalluxio.wire.blocks.checksums import crc32c
+from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
+from pyalluxio.wire.gen import owned_change_pb2 as pb
+from pyalluxio.wire.leases import may_be_fetched
+from pyalluxio.wire.methods import method
+from pyalluxio.wire.owned_changes import CHANGES, OBJECTS, REPLY_S
+
+if TYPE_CHECKING:
+    from pyalluxio.client.context import Context
+    from pyalluxio.client.file_info import WorkerAddress
+
+log = logging.getLogger(__name__)
+
+AVOIDED_S = 10.0  # for an unfit folder, and for a worker that has failed
+AVOIDED_MAX = 1000
+_NOT_BEGUN = (InvalidArgument, PermissionDenied, Unauthenticated, Unimplemented)
+
+
+class Outcome(Enum):
+    """Of a change at a worker."""
+
+    UNCHANGED = auto()
+    DONE = auto()
+    SENT = auto()  # the worker has sent its request, and does not know what has become of it
+    UNANSWERED = auto()  # the worker may have sent one
+
+
+class Result(NamedTuple):
+    """etag  of an object that is written"""
+
+    outcome: Outcome
+    etag: str = ""
+
+
+_UNCHANGED = Result(Outcome.UNCHANGED)
+
+
+class OwnedChanges:
+    """Those of one client. Call them on its event loop."""
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._avoided_s: BoundedMap[str | WorkerAddress, float] = BoundedMap(AVOIDED_MAX)  # until when
+
+    async def write(
+        self,
+        path: str,
+        data: bytes | memoryview,
+        write_type: str,
+        *,
+        may_overwrite: bool,
+        xattr: Mapping[str, bytes],
+        is_key: bool = False,
+    ) -> Result:
+        """Store a file with the defaults of its path. `is_key` is for S3 clients, whose keys need no folders."""
+        settings = self._context.settings_at(path)
+        defaults = settings.defaults
+        has_policy = type(settings.write_policy) is not LocalUntilFull
+        is_placed = defaults.replication_min or defaults.write_tier or settings.target_media or has_policy
+        is_small = 0 < len(data) <= min(SMALL_BLOCK_BYTES_MAX, defaults.block_size_bytes)
+        if write_type not in ("CACHE_THROUGH", "THROUGH") or is_placed or not is_small or not self._may_try(path):
+            return _UNCHANGED
+        change = pb.Change(path=path, isKey=is_key, mayOverwrite=may_overwrite, mode=defaults.file_mode)
+        request = pb.ObjectChange(change=change, data=bytes(data), xattr=xattr, isCached=write_type == "CACHE_THROUGH")
+        request.crc32c = crc32c(request.data)
+        return await self._send(request)
+
+    async def delete(self, path: str, *, is_key: bool = False) -> Outcome:
+        """Delete a file, if its worker owns it."""
+        if not self._may_try(path):
+            return Outcome.UNCHANGED
+        return (await self._send(pb.ObjectChange(change=pb.Change(path=path, isDeletion=True, isKey=is_key)))).outcome
+
+    def _may_try(self, path: str) -> bool:
+        context = self._context
+        settings = context.settings_at(path)
+        if not (settings.uses_leases and settings.workers_fetch and may_be_fetched(path)):
+            return False
+        is_fenced = bool(context.session.message_for(path).epoch)  # only the leader knows whether its lock still holds
+        return not is_fenced and not self._is_avoided(paths.parent(path))
+
+    def _is_avoided(self, what: str | WorkerAddress) -> bool:
+        return what in self._avoided_s and self._context.clock() < self._avoided_s[what]
+
+    def _avoid(self, what: str | WorkerAddress) -> None:
+        self._avoided_s[what] = self._context.clock() + AVOIDED_S
+
+    async def _send(self, request: pb.ObjectChange) -> Result:
+        context = self._context
+        path = request.change.path
+        address = await context.hits.worker_of(path)
+        if address is None or self._is_avoided(address) or context.silent.is_suspect(address):
+            return _UNCHANGED
+        request.clusterId = context.hits.cluster_id
+        request.change.number = secrets.randbits(63)
+        change = Change(context, path)
+        try:
+            result = await self._call(address, request)
+        finally:
+            OwnChanges.record()
+        if result.outcome is Outcome.DONE:
+            change.note_done()
+        elif result.outcome is not Outcome.UNCHANGED and not await self._report_doubt(request):
+            return _UNCHANGED
+        return result
+
+    async def _report_doubt(self, request: pb.ObjectChange) -> bool:
+        """Have the leader watch a key; return False if it says that no worker can have changed it."""
+        from pyalluxio.ufs.digest import Digest  # late: short commands do not load that package
+
+        request.change.lengthBytes = len(request.data)
+        request.change.digest = str(Digest.of_bytes(request.data)) if request.data else ""
+        with suppress(*_NOT_BEGUN):  # the leader's route has the words for these
+            verdict = await self._context.master.call(method(CHANGES, "ReportDoubt"), request.change)
+            return bool(verdict.kind == pb.Verdict.HEARD)
+        return False
+
+    async def _call(self, address: WorkerAddress, request: pb.ObjectChange) -> Result:
+        context = self._context
+        path = request.change.path
+        try:
+            with context.silent.waiting(path, address, REPLY_S, lambda other: True):
+                reply = await context.channel(address).unary(method(OBJECTS, "ChangeObject"), request, REPLY_S)
+        except AlluxioError as error:
+            log.debug("The worker at %s has not changed %s: %s", address, path, error)
+            self._avoid(address)
+            return _UNCHANGED if isinstance(error, _NOT_BEGUN) else Result(Outcome.UNANSWERED)
+        if reply.isFolderUnfit:
+            self._avoid(paths.parent(path))
+        outcome = {pb.DONE: Outcome.DONE, pb.UNKNOWN: Outcome.SENT}.get(reply.outcome, Outcome.UNCHANGED)
+        return Result(outcome, reply.etag)
+
+
+class _Files(Protocol):
+    async def read_bytes(self, path: str) -> bytes: ...
+
+
+async def require_own(fs: _Files, path: str, data: bytes | memoryview, first: Result, *, is_conditional: bool) -> None:
+    """Check whose file it is, after the repetition of a write in doubt has found its name taken. Raises MayHaveWon.
+
+    Two writers with a condition and equal bytes must not both win. So there the worker must have sent its request.
+    """
+    with suppress(AlluxioError):
+        if (first.outcome is Outcome.SENT or not is_conditional) and await fs.read_bytes(path) == data:
+            return
+    raise MayHaveWon(
+        f"{path} may or may not have been stored: its worker could not say, and the name is taken now. Read the file "
+        "before you repeat the change."
+    )

@@ -1,0 +1,278 @@
+"""Small objects that the worker of their path writes and deletes: what that costs, and what it must not give up."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import signal
+import threading
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from botocore.exceptions import ClientError
+
+from pyalluxio.client import FileSystem
+from pyalluxio.errors import AlreadyExists, NotFound, OtherVersionKept, PermissionDenied
+from tests.support.e2e import cluster, proxy
+from tests.support.e2e.bucket_front import Front
+from tests.support.e2e.worker_processes import calls, metric
+from tests.support.storage.odd_service import odd_service, s3_error
+from tests.support.waiting import wait_until
+
+pytestmark = [pytest.mark.e2e, pytest.mark.usefixtures("patient")]
+
+NO_PREFETCH = {"alluxio.user.file.prefetch.size": "0"}  # it lists folders at times of its own
+WITH_INODE = ("CreateFile", "CompleteFile", "Remove", "CommitBlock")
+KEYS = [f"set/{number:02}" for number in range(24)]
+
+
+@pytest.fixture(scope="module")
+def shared(s3, tmp_path_factory):
+    folder = tmp_path_factory.mktemp("changes")
+    master = {"alluxio.user.file.writetype.default": "CACHE_THROUGH"}
+    with (
+        odd_service(s3.endpoint) as recorder,
+        cluster.spread(folder, master=master) as servers,
+        proxy.running(folder / "proxy", servers.client | NO_PREFETCH) as endpoint,
+    ):
+        yield s3, recorder, servers, endpoint.s3()
+
+
+class Bucket(Front):
+    """A new bucket that has the folder `set`, and a new client."""
+
+    def __init__(self, parts, fs, **mounting):
+        service, recorder, servers, s3 = parts
+        super().__init__(service, recorder, servers, fs, s3, service.new_bucket())
+        service.put(self.name, "set/seed", b"seed")
+        properties = service.options | {
+            "alluxio.underfs.s3.endpoint": recorder.endpoint,
+            "alluxio.underfs.object.store.hedging.enabled": "false",
+        }
+        fs.mount(f"/{self.name}", f"s3://{self.name}/", properties=properties, **mounting)
+
+    def path(self, key):
+        return f"/{self.name}/{key}"
+
+    def write(self, by, key, data):
+        if by == "python":
+            self.fs.write_bytes(self.path(key), data, overwrite=True)
+        else:
+            assert (
+                self.s3.put_object(Bucket=self.name, Key=key, Body=data)["ETag"] == f'"{hashlib.md5(data).hexdigest()}"'
+            )
+
+    def delete(self, by, key):
+        self.fs.delete(self.path(key)) if by == "python" else self.s3.delete_object(Bucket=self.name, Key=key)
+
+    def names(self, folder="set"):
+        return [each.name for each in self.fs.list_status(self.path(folder))]
+
+    def calls_with_inode(self):
+        counts = calls(self.servers.master)
+        return Counter({name: counts[name] for name in WITH_INODE})
+
+    def is_put(self, key):
+        return lambda request: (request.method, request.path) == ("PUT", self.path(key))
+
+
+@pytest.fixture
+def bucket(shared):
+    with FileSystem(properties=shared[2].client | NO_PREFETCH) as fs:
+        yield Bucket(shared, fs)
+
+
+@pytest.mark.parametrize("by", ["python", "endpoint"])
+def test_a_small_change_takes_one_request_and_no_inode(bucket, by):
+    """With an inode and two commits for each, a cluster of any size took under 200 files a second."""
+
+    def methods(change):
+        """Return the requests about the keys, and check that no change has taken the leader's route."""
+        before = bucket.calls_with_inode()
+        bucket.requests()
+        with ThreadPoolExecutor(4) as threads:
+            list(threads.map(change, KEYS))
+        assert bucket.calls_with_inode() - before == {}
+        return Counter(method for method, _, key in (each.partition(" ") for each in bucket.requests()) if key in KEYS)
+
+    assert bucket.names() == ["seed"]
+    path_count = metric(bucket.servers.master, "Master_TotalPaths")
+    assert methods(lambda key: bucket.write(by, key, b"first")) == {"PUT": len(KEYS)}
+    assert methods(lambda key: bucket.write(by, key, key.encode())) == {"PUT": len(KEYS)}
+    with FileSystem(properties=bucket.servers.client | NO_PREFETCH) as other:
+        read = {}
+        assert methods(lambda key: read.update({key: other.read_bytes(bucket.path(key))})) == {}
+    assert read == {key: key.encode() for key in KEYS} == {key: bucket.content(key) for key in KEYS}
+    assert methods(lambda key: bucket.delete(by, key)).keys() <= {"HEAD", "DELETE"}
+    assert (bucket.stored(), metric(bucket.servers.master, "Master_TotalPaths")) == (["set/seed"], path_count)
+
+
+@pytest.mark.parametrize("by", ["python", "endpoint"])
+def test_each_change_shows_at_once(bucket, by):
+    """Kept pages and absent names would hide it for seconds, on other hosts too."""
+    path = bucket.path("set/new")
+    with FileSystem(properties=bucket.servers.client) as other:
+        for number in range(3):
+            assert (bucket.names(), other.exists(path)) == (["seed"], False)
+            for data in (b"first %d" % number, b"later"):
+                bucket.write(by, "set/new", data)
+                assert other.read_bytes(path) == data
+                assert {each.name: each.length for each in other.list_status(bucket.path("set"))}["new"] == len(data)
+            bucket.delete(by, "set/new")
+            with pytest.raises(NotFound):
+                other.read_bytes(path)
+
+
+def test_a_key_implies_its_folders_and_takes_them_along(bucket):
+    assert (bucket.names(), bucket.prefixes("set/")) == (["seed"], [])
+    bucket.write("endpoint", "set/a/b/key", b"data")
+    assert (bucket.names(), bucket.names("set/a"), bucket.prefixes("set/")) == (["a", "seed"], ["b"], ["set/a/"])
+    bucket.delete("endpoint", "set/a/b/key")
+    assert (bucket.names(), bucket.prefixes("set/"), bucket.stored()) == (["seed"], [], ["set/seed"])
+
+
+def test_a_folder_outlives_its_last_file(bucket):
+    bucket.service.put(bucket.name, "only/first", b"data")
+    keys = ["only/first", *(f"only/{number}" for number in range(12))]
+    for key in keys:
+        bucket.write("python", key, b"other")
+    with ThreadPoolExecutor(len(keys)) as threads:
+        list(threads.map(lambda key: bucket.delete("python", key), keys))
+    assert (bucket.names("only"), bucket.stored()) == ([], ["only/", "set/seed"])
+
+
+def test_a_file_does_not_take_the_name_of_a_folder(bucket):
+    """It would hide a whole data set."""
+    bucket.service.put(bucket.name, "set/folder/file", b"data")
+    with pytest.raises(AlreadyExists):
+        bucket.write("python", "set/folder", b"data")
+    assert bucket.stored() == ["set/folder/file", "set/seed"]
+
+
+def test_the_bucket_decides_a_condition(bucket):
+    """Two commits to one table would both succeed."""
+    assert bucket.names() == ["seed"]
+    for key in ("set/1", "set/2"):
+        bucket.service.put(bucket.name, key, b"theirs")
+    with pytest.raises(AlreadyExists):
+        bucket.fs.write_bytes(bucket.path("set/1"), b"ours", overwrite=False)
+    with pytest.raises(ClientError, match="PreconditionFailed"):
+        bucket.s3.put_object(Bucket=bucket.name, Key="set/2", Body=b"ours", IfNoneMatch="*")
+    assert [bucket.content(key) for key in ("set/1", "set/2")] == [b"theirs"] * 2
+
+    def wins(number):
+        try:
+            bucket.fs.write_bytes(bucket.path("set/3"), b"same", overwrite=False)
+        except AlreadyExists:
+            return False
+        return True
+
+    with ThreadPoolExecutor(8) as threads:
+        assert sum(threads.map(wins, range(8))) == 1
+
+
+def test_another_programs_version_is_replaced_but_not_deleted(bucket):
+    """A move would destroy a version that it has not copied."""
+    for key in ("set/replaced", "set/moved"):
+        bucket.write("python", key, b"ours")
+        bucket.service.put(bucket.name, key, b"theirs")
+    bucket.write("python", "set/replaced", b"again")
+    with pytest.raises(OtherVersionKept):
+        bucket.delete("python", "set/moved")
+    assert [bucket.content(key) for key in ("set/replaced", "set/moved")] == [b"again", b"theirs"]
+
+
+@pytest.mark.parametrize("why", ["its reply is lost", "its worker hangs"])
+def test_a_late_put_brings_back_no_deleted_file(bucket, why):
+    """Its condition holds again after the deletion."""
+    held, stopped = [], []
+
+    def hold(request):
+        held.append(request)
+        if why == "its worker hangs":
+            stopped.append(next(each for each in bucket.servers.workers if calls_of(each) > before[each.pid]))
+            os.kill(stopped[0].pid, signal.SIGSTOP)
+        return s3_error(500, "InternalError")
+
+    def calls_of(worker):
+        return metric(worker, "Worker_ActiveRpcWriteCount")
+
+    before = {each.pid: calls_of(each) for each in bucket.servers.workers}
+    bucket.recorder.serve(bucket.is_put("set/late"), hold, times=1)
+    try:
+        bucket.fs.write_bytes(bucket.path("set/late"), b"data")
+    finally:
+        for worker in stopped:
+            os.kill(worker.pid, signal.SIGCONT)
+    assert bucket.content("set/late") == b"data"
+    bucket.delete("python", "set/late")
+    assert bucket.recorder.forwarded(held[0]).status == 200
+    wait_until(lambda: bucket.stored() == ["set/seed"], 90)
+    assert bucket.names() == ["seed"]
+
+
+def test_a_write_whose_reply_is_lost_succeeds(bucket):
+    """Its repetition finds the name taken."""
+
+    def lose(request):
+        bucket.recorder.forwarded(request)
+        return s3_error(500, "InternalError")
+
+    bucket.recorder.serve(bucket.is_put("set/commit"), lose, times=1)
+    bucket.fs.write_bytes(bucket.path("set/commit"), b"data", overwrite=False)
+    assert bucket.fs.read_bytes(bucket.path("set/commit")) == b"data"
+
+
+def test_a_rename_of_its_folder_waits_for_a_write(bucket):
+    """The file would stay behind under the old name."""
+    has_arrived, goes_on = threading.Event(), threading.Event()
+
+    def hold(request):
+        has_arrived.set()
+        goes_on.wait(30)
+        return bucket.recorder.forwarded(request)
+
+    bucket.recorder.serve(bucket.is_put("set/slow"), hold, times=1)
+    with ThreadPoolExecutor(2) as threads:
+        writing = threads.submit(bucket.write, "python", "set/slow", b"data")
+        assert has_arrived.wait(30)
+        renames = calls(bucket.servers.master)["Rename"]
+        renaming = threads.submit(bucket.fs.rename, bucket.path("set"), bucket.path("moved"))
+        wait_until(lambda: bucket.requests() or calls(bucket.servers.master)["Rename"] > renames)
+        goes_on.set()
+        writing.result(), renaming.result()
+    assert bucket.stored() == ["moved/seed", "moved/slow"]
+
+
+def test_a_folder_gets_a_new_time(bucket):
+    """Python's imports would not find a new module."""
+    before_ms = bucket.fs.get_status(bucket.path("set")).last_modification_time_ms
+    bucket.write("python", "set/module.py", b"pass")
+    wait_until(lambda: bucket.fs.get_status(bucket.path("set")).last_modification_time_ms > before_ms)
+
+
+def test_a_file_keeps_what_its_writer_has_chosen(shared):
+    """Without an inode it would have the owner and mode of its bucket, which all users may change."""
+    client = shared[2].client
+    private = {"alluxio.security.authorization.permission.umask": "077"}
+    with (
+        FileSystem(properties=client) as fs,
+        FileSystem(properties=client | private) as careful,
+        FileSystem(properties=client | {"alluxio.security.login.username": "ann"}) as ann,
+    ):
+        bucket = Bucket(shared, fs, shared=True)
+        fs.create_directory(bucket.path("closed"))
+        fs.write_bytes(bucket.path("set/chosen"), b"data", mode=0o640)
+        careful.write_bytes(bucket.path("set/private"), b"data")
+        fs.write_bytes(bucket.path("closed/file"), b"data")
+        ann.write_bytes(bucket.path("set/hers"), b"data")
+        modes = [fs.get_status(bucket.path(key)).mode for key in ("set/chosen", "set/private", "closed/file")]
+        assert (modes, fs.get_status(bucket.path("set/hers")).owner) == ([0o640, 0o600, 0o644], "ann")
+        fs.write_bytes(bucket.path("set/plain"), b"data")
+        fs.set_attribute(bucket.path("set"), mode=0o755)
+        with pytest.raises(PermissionDenied):
+            ann.write_bytes(bucket.path("set/refused"), b"data")
+        with pytest.raises(PermissionDenied):
+            ann.delete(bucket.path("set/plain"))
+        assert "set/plain" in bucket.stored() and "set/refused" not in bucket.stored()
