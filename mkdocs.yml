@@ -195,6 +195,7 @@ nav:
           - Hedging: internals/hedging.md
           - Servers under load: internals/overload.md
           - Leases: internals/leases.md
+          - Small changes: internals/small-changes.md
           - Sessions: internals/sessions.md
           - The journal: internals/journal.md
           - Intents: internals/intents.md
