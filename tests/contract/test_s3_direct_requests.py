@@ -1,4 +1,4 @@
-"""The GETs and PUTs that take no library move the right bytes, whatever happens to them."""
+"""The requests that take no library move the right bytes, whatever happens to them."""
 
 from __future__ import annotations
 
@@ -200,6 +200,26 @@ async def test_a_put_whose_reply_was_lost_does_not_lose_against_itself(store, od
     odd.change(is_new_put, lambda *_: s3_error(500, "InternalError"), times=1)
     assert await put_new(store, b"data") == (await store.status("/new")).content_hash
     assert [is_direct(each) for each in odd.seen(is_new_put)] == [True, False]
+
+
+async def test_a_marker_a_small_copy_and_a_deletion_are_direct(store, odd):
+    """Each took the leader more time in botocore than the rest of its change."""
+    await store.write("/a +%é", b"data")
+    odd.requests.clear()
+    await store.mark_directory("/d", may_be_file=False)
+    await store.rename_file("/a +%é", "/d/new")
+    changes = odd.seen(lambda request: request.method in ("PUT", "DELETE"))
+    assert [(each.method, is_direct(each)) for each in changes] == [("PUT", True), ("PUT", True), ("DELETE", True)]
+    assert (await store.read("/d/new", 0, 9), await store.status("/a +%é")) == (b"data", None)
+
+
+@pytest.mark.parametrize("body", [b"", b"<CopyObjectResult><ETag>", b" <Error><Code>InternalError</Code></Error>"])
+async def test_a_copy_that_fails_after_its_status_is_repeated(store, odd, body):
+    """Its source is deleted next."""
+    await store.write("/old", b"data")
+    odd.answer(lambda request: "x-amz-copy-source" in request.headers, Answer(200, body), times=1)
+    await store.rename_file("/old", "/new")
+    assert await store.read("/new", 0, 9) == b"data"
 
 
 @pytest.mark.parametrize("token", [None, "a/token=="])

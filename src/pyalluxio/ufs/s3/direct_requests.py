@@ -1,4 +1,4 @@
-"""The two requests that every small file needs: the GET or HEAD that brings it into the cache, and its PUT.
+"""The requests that every small file needs: the GET or HEAD that brings it into the cache, its PUT, copy and DELETE.
 
 obstore hides `Expires` and whether an object has tags, and botocore takes eight times its processor time. So these
 requests are made here, and httptools parses the reply. Each is a first attempt: later ones, redirects and proxies
@@ -126,13 +126,15 @@ class DirectRequests:
                 return await read(lambda: self.send(key, span, omits_range=True))
         return reply
 
-    async def put(self, key: str, headers: dict[str, str], data: bytes) -> tuple[int, dict[str, str], bytes]:
-        """PUT an object; return the status, headers and body of the reply.
+    async def change(
+        self, method: str, key: str, headers: dict[str, str], data: bytes
+    ) -> tuple[int, dict[str, str], bytes]:
+        """PUT or DELETE an object; return the status, headers and body of the reply.
 
         Raises:   DirectFailed: nothing was sent.  ConnectionResetError: there was no reply.
         """
         try:
-            request = await self._head("PUT", key, headers, data, {"content-length": str(len(data))})
+            request = await self._head(method, key, headers, data, {"content-length": str(len(data))})
             link = await self._link()
         except Exception as error:
             log.debug("%s cannot be sent directly: %r", key, error)
@@ -148,7 +150,7 @@ class DirectRequests:
         if exchange.status < HTTPStatus.OK:
             self._note_failure()
             raise ConnectionResetError("The connection has ended without a reply.")
-        if exchange.status == HTTPStatus.OK:
+        if exchange.status in (HTTPStatus.OK, HTTPStatus.NO_CONTENT):
             self._failure_count = 0
         else:
             link.transport.abort()  # the service may not have read the body

@@ -53,8 +53,9 @@ from pyalluxio.ufs.objects.obstore_objects import ObjectReader, ObstoreObjects
 from pyalluxio.ufs.objects.packed_objects import stored_length
 from pyalluxio.ufs.objects.parted_writer import PART_THREADS
 from pyalluxio.ufs.objects.request_threads import in_thread
+from pyalluxio.ufs.objects.sender import SMALL_BYTES
 from pyalluxio.ufs.objects.unusual_keys import is_path
-from pyalluxio.ufs.s3 import direct_put
+from pyalluxio.ufs.s3 import direct_changes
 from pyalluxio.ufs.s3.attributes import arguments_of, of_reply, option_arguments_of, options_in
 from pyalluxio.ufs.s3.conditions import ConditionalWrites
 from pyalluxio.ufs.s3.connection import CORRECTABLE, Connection, connect, corrected, located
@@ -95,6 +96,7 @@ HEAD_WAIT_S = 2.0  # after the GET was answered
 COMPARED_AT_ONCE = 100  # before they are deleted together
 # The service replies to these after all data is copied.
 _SLOW = frozenset({"copy_object", "upload_part_copy", "complete_multipart_upload"})
+_IS_SHORT = "IsShort"  # an argument of such a request that has so little to copy that it needs no longer timeout
 _WHOLE_CRC32C = {"ChecksumAlgorithm": "CRC32C", "ChecksumType": "FULL_OBJECT"}
 
 _T = TypeVar("_T")
@@ -258,8 +260,11 @@ class S3Objects(ObstoreObjects):
     async def _send_once(
         self, operation: str, arguments: Mapping[str, Any], is_repeated: bool, connection: Connection
     ) -> Any:
-        is_direct = operation == "put_object" and not is_repeated and self._settings.patience.retries != 0
-        if is_direct and connection.direct and (reply := await direct_put.send(connection.direct, arguments)):
+        arguments = dict(arguments)
+        is_short = arguments.pop(_IS_SHORT, operation not in _SLOW)
+        is_direct = is_short and not is_repeated and self._settings.patience.retries != 0
+        direct = connection.direct if is_direct else None
+        if direct and (reply := await direct_changes.send(direct, operation, arguments)):
             return reply
         is_slow, body = operation in _SLOW, arguments.get("Body", b"")
         if hasattr(body, "seek"):
@@ -747,6 +752,7 @@ class S3Objects(ObstoreObjects):
             return there.content_hash if there is not None and await self.has_same_bytes(source, there) else None
 
         arguments |= {"CopySource": self.place_of(source.key), **dict(source.copy_arguments or ())}
+        arguments[_IS_SHORT] = source.length_bytes <= SMALL_BYTES
         if "ContentType" in arguments:
             arguments["MetadataDirective"] = "REPLACE"
         if condition is not None:
