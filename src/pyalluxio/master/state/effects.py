@@ -25,7 +25,7 @@ class BlockRecorded(Struct, frozen=True, gc=False):
 class PersistFile(Struct, frozen=True):
     """A completed file is to be persisted, `wait_ms` from now.
 
-    may_be_held  it is new in a bucket, has no wait of its own, and is below a folder with a temporary name
+    may_be_held  it is new in a bucket, has no wait of its own, and it or a folder above it has a temporary name
     """
 
     inode_id: int

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from pyalluxio.master.ops import complete_file
+from pyalluxio.master.ops import complete_file, rename
 from pyalluxio.master.persist import held_files
 from pyalluxio.master.persist.held_files import HeldFiles
 from pyalluxio.master.persist.persist_queue import PersistQueue
@@ -41,7 +41,8 @@ class Leader:
 def test_only_buckets_gain_from_a_delay() -> None:
     """Folders and HDFS rename in one step, so there the only copy would be at risk for nothing."""
     leader = Leader()
-    for path, may_be_held in (("/tmp/f", False), ("/m/tmp/f", True), ("/m/attempt/f.tmp", False)):
+    cases = {"/tmp/f": False, "/f.tmp": False, "/m/tmp/f": True, "/m/f.tmp": True, "/m/attempt/temp.csv": False}
+    for path, may_be_held in cases.items():
         file_id = leader.namespace.file(path).file_id
         leader.namespace.run(complete_file.run, complete_file.CompleteFileRequest(path, persistence_wait_ms=0))
         assert leader.namespace.effects == [PersistFile(file_id, 0, may_be_held)]
@@ -66,3 +67,17 @@ def test_the_wait_ends_and_makes_room(monkeypatch: pytest.MonkeyPatch) -> None:
     leader.now_ms += WAIT_MS
     leader.write("/m/c.tmp/f", 25)
     assert leader.waiting() == ["/m/c.tmp/f"]
+
+
+def test_a_file_with_a_temporary_name_waits_for_its_rename_but_only_for_seconds() -> None:
+    """Zarr's chunks were uploaded under such names, and copied. But a file may also keep its name."""
+    leader = Leader()
+    leader.held = HeldFiles(leader, leader.namespace.store.read, lambda: CAPACITY_BYTES, 10 * held_files.FILE_WAIT_MS)
+    for path in ("/m/c/0.5f3c.partial", "/m/c/kept.part", "/m/a.tmp/f.tmp"):
+        leader.write(path)
+    assert leader.waiting() == list(leader.ids)
+    leader.namespace.run(rename.run, rename.RenameRequest("/m/c/0.5f3c.partial", "/m/c/0"))
+    leader.held.moved(leader.ids["/m/c/0.5f3c.partial"])
+    assert leader.waiting() == ["/m/c/kept.part", "/m/a.tmp/f.tmp"]
+    leader.now_ms += held_files.FILE_WAIT_MS
+    assert leader.waiting() == ["/m/a.tmp/f.tmp"]
