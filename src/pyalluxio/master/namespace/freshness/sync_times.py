@@ -133,6 +133,7 @@ class SyncTimes:
         self._forgotten = Marks(self._capacity)
         self._stale = Marks(self._capacity)
         self._remounted = Marks(self._capacity)
+        self._trusted = Marks(self._capacity)
 
     def stamp(self, now_s: float) -> float:
         """Return the time for an event: later than all earlier ones, even if the clock has not moved."""
@@ -212,7 +213,12 @@ class SyncTimes:
     def trust(self, path: str, now_s: float) -> None:
         """Count a path with everything below it as just compared, even if it was declared stale."""
         self._stale.remove_below(path)
-        self.whole(path, self.stamp(now_s))
+        self.whole(path, trusted_s := self.stamp(now_s))
+        self._trusted.add(path, trusted_s)
+
+    def trusted_s(self, path: str) -> float:
+        """Return the time up to which the evidence about a path may come from `trust`, and not from its storage."""
+        return max(self._trusted.latest_s(path, Descendants.NONE), self._trusted.dropped_s)
 
     # --- invalidating it -------------------------------------------------------------------------------------------
 

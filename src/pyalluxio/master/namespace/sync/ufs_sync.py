@@ -339,9 +339,13 @@ class Metadata:
             return
         with suppress(FileDoesNotExist, InvalidPath):
             with self._master.view() as context:
-                if lookup(context.tx, directory).is_complete:
-                    return
-            await self.load_missing(directory, Wanted(), even_if_absent=False)
+                found, top = lookup(context.tx, directory), context.mounts.mount_of(directory).path
+            if not (found.is_complete or self._has_just_lacked(found.path_of(len(found.inodes)), top)):
+                await self.load_missing(directory, Wanted(), even_if_absent=False)
+
+    def _has_just_lacked(self, missing: str, top: str) -> bool:
+        """Return whether the storage has lacked a name within its maximum age. A user's word does not count."""
+        return self.is_current(missing) and self.times.confirmed_s(missing, top) > self.times.trusted_s(missing)
 
     async def _load_has_lacked(self, path: str, failure: StorageFailed) -> bool:
         """Return whether a path is missing in a loaded tree whose names are all known."""
