@@ -301,6 +301,7 @@ ADDITIONS = {
         "onlyBlockId": 10004,
         "onlyBlockBytes": 10005,
         "returnsStatus": 10006,
+        "mode": 10007,
     },
     "alluxio.grpc.file.CompleteFilePResponse": {"tookXattr": 10001, "isRenamed": 10002, "fileInfo": 10003},
     "alluxio.grpc.file.ListStatusPartialPOptions": {"keys": 10001},

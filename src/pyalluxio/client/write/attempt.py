@@ -76,6 +76,7 @@ class Attempt:
     expected_bytes  the length that the file will probably have
     is_refused      the master had only reserved the file, and it cannot be created that way any more
     is_stored_once  storing uses up its content, so a second attempt could not store it again
+    final_mode      the mode that the completion gives the file, if the master can do that
     completed       the status of its path after the completion, if `returns_status` and the master can do that
     """
 
@@ -93,6 +94,7 @@ class Attempt:
         self._publisher: WorkerAddress | None = None
         self.expected_bytes = file.length_bytes
         self.is_refused = self.returns_status = self.is_stored_once = False
+        self.final_mode: int | None = None
         self.completed: FileInfo | None = None
         self._may_exist = not file.is_deferred
         self._renew()
@@ -271,6 +273,8 @@ class Attempt:
             await self._set_xattr(xattr)
         if self.returns_status:
             completing.returnsStatus = True
+        if self.final_mode is not None:
+            completing.mode.CopyFrom(request_options.pmode(self.final_mode))
         self._may_exist = True
         try:
             took_xattr, is_renamed, self.completed = await master.complete_file(created.path, completing)

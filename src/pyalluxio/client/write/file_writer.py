@@ -123,6 +123,10 @@ class AsyncFileWriter:
         """Let `close` fetch `completed_status`, which saves a call."""
         self._attempt.returns_status = True
 
+    def request_mode(self, mode: int) -> None:
+        """Let `close` set another mode, which saves a call. The file's status shows whether the master has done so."""
+        self._attempt.final_mode = mode
+
     @property
     def completed_status(self) -> FileInfo | None:
         """The status of the path just after `close`; None unless it was requested, and the master has sent it."""

@@ -239,6 +239,7 @@ class NextVersion:
         async def fill(writer: AsyncFileWriter) -> None:
             attempts.append(writer)
             writer.request_status()
+            self._original.pass_changes(writer)
             writer.expect(size)
             async for chunk in chunks(content, 0, size):
                 await writer.write(chunk)

@@ -13,13 +13,15 @@ from typing import Any
 
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.object_attributes import of_newest, with_attributes
-from pyalluxio.fuse.inodes.attributes import MTIME, Attributes
+from pyalluxio.client.write.file_writer import AsyncFileWriter
+from pyalluxio.fuse.inodes.attributes import GID, MTIME, UID, Attributes
 from pyalluxio.fuse.inodes.nodes import Node
 from pyalluxio.fuse.inodes.tree import Tree
 from pyalluxio.fuse.kernel.refusals import replaced
 from pyalluxio.fuse.rules.drafts import DraftState
 from pyalluxio.fuse.write import admission, changes, linked_files
 from pyalluxio.fuse.write.content import Streamed
+from pyalluxio.schemes import is_bucket
 from pyalluxio.ufs.attributes import AS_OF, WRITTEN, for_new_content, of_object
 
 
@@ -112,6 +114,19 @@ class Original:
         # The master passes on the owner and the ACL, too.
         return options | {"default_mode": facts.mode_without_acl & 0o777}
 
+    def pass_changes(self, writer: AsyncFileWriter) -> None:
+        """Let the completion of a new file set the time, ids and mode that it has got since its creation.
+
+        `tar x` and `cp -p` set them before they close each file. `merge_committed` sets what the master has left out.
+        """
+        facts, created = self._node.attributes, writer.status
+        if not (self._state.is_new and self._tree.fs.context.master.keeps_permissions):
+            return
+        noted = {name: facts.xattr[name] for name in (MTIME, UID, GID) if name in facts.xattr}
+        writer.set_xattr({name: value for name, value in noted.items() if created.xattr.get(name) != value})
+        if facts.mode != created.mode and facts.group_bits is None:
+            writer.request_mode(facts.mode)
+
     async def touch(self) -> None:
         """Give the stored version the attributes of a blank draft, which were just merged."""
         tree, node, facts = self._tree, self._node, self._node.attributes
@@ -132,7 +147,8 @@ class Original:
         node, status = self._node, await self._tree.status(path, completed)
         if status is not None and status.file_id == begun.file_id:
             stored, first = Attributes.of(status), Attributes.of(begun)
-            is_given_away = status.is_persisted and self._is_given_away(first, stored)
+            has_stored_owner = status.is_persisted and not is_bucket(status.ufs_path)
+            is_given_away = has_stored_owner and self._is_given_away(first, stored)
             if not self._gives_mode and self._tree.fs.context.master.keeps_permissions:
                 node.attributes.merge_permissions(self.attributes, stored)  # it has all changes by other clients
             if node.attributes.group == begun.group:  # else the under storage's choice would be undone

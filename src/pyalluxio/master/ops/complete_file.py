@@ -18,7 +18,7 @@ from pyalluxio.journal.entries import (
     UpdateInodeFileEntry,
     XAttrStrategy,
 )
-from pyalluxio.master.ops import checks, limits, pin_quotas, write_through
+from pyalluxio.master.ops import checks, limits, new_permissions, pin_quotas, write_through
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.get_new_block_id import file_to_write
 from pyalluxio.master.ops.pin_ledger import pinner_of
@@ -54,6 +54,7 @@ class CompleteFileRequest(Struct):
     xattr    is added to the file's extended attributes
     only_block_bytes  the length of the block that its writer has written without asking for it
     is_reported       a worker has reported its object, with `ufs_length` bytes
+    mode              the file gets it if `_takes_mode`; otherwise its writer has to set it afterwards
     """
 
     path: str
@@ -65,6 +66,7 @@ class CompleteFileRequest(Struct):
     xattr: dict[str, bytes] | None = None
     only_block_bytes: int | None = None
     is_reported: bool = False
+    mode: int | None = None
 
 
 def plan(context: ReadContext, request: CompleteFileRequest) -> tuple[UfsStep, ...]:
@@ -125,10 +127,12 @@ def run(context: OpContext, request: CompleteFileRequest, results: UfsResults = 
             context.emit(BlockInfoEntry(block, min(full, length - number * full) if length >= 0 else UNKNOWN_LENGTH))
     write_through.forget_published(context, inode)
     xattr = xattr_of_stored(request, results.at(request.path), inode) if is_persisted else request.xattr
+    mode = request.mode if request.mode is not None and _takes_mode(context, inode, request.path) else None
     context.emit(
         UpdateInodeEntry(
             id=inode.id,
             ufs_fingerprint=fingerprint,
+            mode=mode,
             group=results.group_at(request.path),
             last_modification_time_ms=context.now_ms,
             last_access_time_ms=context.now_ms,
@@ -139,10 +143,19 @@ def run(context: OpContext, request: CompleteFileRequest, results: UfsResults = 
         )
     )
     context.emit(UpdateInodeFileEntry(id=inode.id, path=request.path, completed=True, length=length, set_blocks=blocks))
+    if mode is not None:
+        new_permissions.pass_on(context, inode)
     if inode.pinned:
         pin_quotas.keep_if_allowed(context, request.path, inode.id, pinner_of(inode))
     if request.persistence_wait_ms is not None:
         schedule_persist(context, inode, paths.without_mark(request.path), request.persistence_wait_ms)
+
+
+def _takes_mode(context: ReadContext, inode: Inode, path: str) -> bool:
+    """Return whether the caller may change a file's mode, and no storage or ACL has to change with it."""
+    has_stored_mode = inode.persistence_state == PERSISTED and not is_bucket(context.mounts.mount_of(path).ufs_uri)
+    is_permitted = inode.owner == context.user or checks.has_all_rights(context)
+    return is_permitted and not has_stored_mode and not inode.acl.is_extended
 
 
 def _completed_already(context: ReadContext, request: CompleteFileRequest) -> Inode | None:

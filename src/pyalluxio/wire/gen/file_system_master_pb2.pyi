@@ -233,7 +233,7 @@ class CompleteFilePResponse(_message.Message):
     def __init__(self, tookXattr: _Optional[bool] = ..., isRenamed: _Optional[bool] = ..., fileInfo: _Optional[_Union[FileInfo, _Mapping]] = ...) -> None: ...
 
 class CompleteFilePOptions(_message.Message):
-    __slots__ = ("ufsLength", "asyncPersistOptions", "commonOptions", "contentHash", "fileId", "xattr", "nextRename", "onlyBlockId", "onlyBlockBytes", "returnsStatus")
+    __slots__ = ("ufsLength", "asyncPersistOptions", "commonOptions", "contentHash", "fileId", "xattr", "nextRename", "onlyBlockId", "onlyBlockBytes", "returnsStatus", "mode")
     class XattrEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -251,6 +251,7 @@ class CompleteFilePOptions(_message.Message):
     ONLYBLOCKID_FIELD_NUMBER: _ClassVar[int]
     ONLYBLOCKBYTES_FIELD_NUMBER: _ClassVar[int]
     RETURNSSTATUS_FIELD_NUMBER: _ClassVar[int]
+    MODE_FIELD_NUMBER: _ClassVar[int]
     ufsLength: int
     asyncPersistOptions: ScheduleAsyncPersistencePOptions
     commonOptions: FileSystemMasterCommonPOptions
@@ -261,7 +262,8 @@ class CompleteFilePOptions(_message.Message):
     onlyBlockId: int
     onlyBlockBytes: int
     returnsStatus: bool
-    def __init__(self, ufsLength: _Optional[int] = ..., asyncPersistOptions: _Optional[_Union[ScheduleAsyncPersistencePOptions, _Mapping]] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., contentHash: _Optional[str] = ..., fileId: _Optional[int] = ..., xattr: _Optional[_Mapping[str, bytes]] = ..., nextRename: _Optional[_Union[RenamePRequest, _Mapping]] = ..., onlyBlockId: _Optional[int] = ..., onlyBlockBytes: _Optional[int] = ..., returnsStatus: _Optional[bool] = ...) -> None: ...
+    mode: _common_pb2.PMode
+    def __init__(self, ufsLength: _Optional[int] = ..., asyncPersistOptions: _Optional[_Union[ScheduleAsyncPersistencePOptions, _Mapping]] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., contentHash: _Optional[str] = ..., fileId: _Optional[int] = ..., xattr: _Optional[_Mapping[str, bytes]] = ..., nextRename: _Optional[_Union[RenamePRequest, _Mapping]] = ..., onlyBlockId: _Optional[int] = ..., onlyBlockBytes: _Optional[int] = ..., returnsStatus: _Optional[bool] = ..., mode: _Optional[_Union[_common_pb2.PMode, _Mapping]] = ...) -> None: ...
 
 class CompleteFilePRequest(_message.Message):
     __slots__ = ("path", "options")

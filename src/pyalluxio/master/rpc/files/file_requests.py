@@ -153,6 +153,7 @@ def complete_file_request(message: Any) -> CompleteFileRequest:
         file_id=file_id_of_block(options.onlyBlockId) if adds_block else file_id,
         xattr=xattr_of(options) if options.xattr else None,
         only_block_bytes=options.onlyBlockBytes if adds_block else None,
+        mode=mode_of(options.mode) if options.HasField("mode") else None,
     )
 
 

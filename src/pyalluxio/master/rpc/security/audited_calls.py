@@ -154,8 +154,10 @@ class Audited:
             gone = self._permissions(message.alluxioPath) if handler.method.name == "Unmount" else None
             if handler.method.name == "CreateFile":  # the record shows the new file's owner and mode
                 request.options.mayBeDeferred = request.options.mayAwaitPublication = False
-            if handler.method.name == "CompleteFile" and not request.options.HasField("ufsLength"):
-                request.options.ClearField("nextRename")  # the writer then sends Rename, which gets its record
+            if handler.method.name == "CompleteFile":  # the writer then sends SetAttribute or Rename, which get records
+                request.options.ClearField("mode")
+                if not request.options.HasField("ufsLength"):
+                    request.options.ClearField("nextRename")
             began_s, error = time.perf_counter(), None
             try:
                 response = function(request, call)
