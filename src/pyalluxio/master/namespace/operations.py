@@ -446,7 +446,8 @@ class FileSystemMaster:
 
     async def _carry_out_and_submit(self, planned: Planned, steps: Sequence[UfsStep], change: Change) -> Any:
         try:
-            if changes_storage := any(map(intents.changes_storage, steps)):
+            changes_storage = any(map(intents.changes_storage, steps))
+            if changes_storage and (planned.operation.is_long or not all(map(intents.is_only_for_namespace, steps))):
                 await self.whole_changes.begin(change)
             results = await self._do(steps, change) if steps else UfsResults()
             if steps:

@@ -38,7 +38,7 @@ from pyalluxio.master.ops.older_version import REWRITES
 from pyalluxio.master.ops.rename import RenameRequest
 from pyalluxio.master.ops.set_acl import SetAclRequest
 from pyalluxio.master.ops.set_attribute import SetAttributeRequest
-from pyalluxio.master.ops.ufs_steps import ListAll, ProbeMount, ReadFingerprint, UfsStep
+from pyalluxio.master.ops.ufs_steps import ListAll, ProbeMount, ReadFingerprint, SetAttributes, UfsStep, is_bucket_step
 from pyalluxio.master.ops.write_type import WriteType
 from pyalluxio.master.state import features, intents
 from pyalluxio.master.state.inode_tree import lookup
@@ -105,6 +105,11 @@ def resumed(request: ChangeRequest) -> ChangeRequest:
 def changes_storage(step: UfsStep) -> bool:
     """Return whether a step changes the storage."""
     return not isinstance(step, (ReadFingerprint, ListAll, ProbeMount))
+
+
+def is_only_for_namespace(step: UfsStep) -> bool:
+    """Return whether a step sets an owner or mode in a bucket, which has none. So it cannot be left half done."""
+    return isinstance(step, SetAttributes) and is_bucket_step(step)
 
 
 # --- the journal ---------------------------------------------------------------------------------------------------
