@@ -199,7 +199,7 @@ class FileSystemMaster:
             self.folder_records.of_mount,
             self.published,
             self._known_by,
-            CurrentNames(self.view, locks, self.freshness.is_young, self.freshness.listed_after),
+            CurrentNames(self.view, locks, self.freshness.is_young, self.freshness.listed_after, self.published),
         )
         self.costly_writes = CostlyWrites()
         self.empty_folders_asked_s: BoundedMap[str, float] = BoundedMap(EMPTY_FOLDERS_MAX)  # see `empty_prefixes`

@@ -447,7 +447,12 @@ class Publications:
         if publication is not None and _has_stored(publication, completion) and self._is_bucket(publication.entry):
             await self._delay.wait(len(self._leases))
             results = UfsResults({completion.path: _as_result(await self._reconciler.status_of_stored(publication))})
-            await master.write(user, lambda context: run(context, completion, results), locked)
+
+            def run_and_note(context: OpContext) -> None:
+                run(context, completion, results)
+                self._published.completed_ms[publication.entry.file_id] = context.now_ms
+
+            await master.write(user, run_and_note, locked)
         else:
             await master.write_planned(Planned(user, locked, Operation(complete_file.plan, run), completion))
         if publication is not None:

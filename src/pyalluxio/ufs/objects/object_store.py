@@ -486,12 +486,14 @@ class ObjectUfs(Ufs):
         with after_copies():
             await self._keep_parent(found.key)
 
-    async def object_to_move(self, source: str, target: str, *, may_be_directory: bool) -> Stored:
-        """Return the object of a file for `move_object`; changes nothing.
+    async def object_to_move(
+        self, source: str, target: str, known: Stored | None = None, *, may_be_directory: bool
+    ) -> Stored:
+        """Return the object of a file for `move_object`, which is looked up unless it is `known`; changes nothing.
 
         Raises:   UfsFileDoesNotExist.  AlreadyExists: with `may_be_directory`, if there are keys below the target.
         """
-        found, key = await self._needed(source), _writable(target)
+        found, key = known or await self._needed(source), _writable(target)
         if key == found.key or (may_be_directory and await self._has_below(key)):
             raise AlreadyExists(f"Cannot rename {source} to {target}: the target exists.")
         return found

@@ -18,7 +18,7 @@ from pyalluxio.master.ops.ufs_steps import UfsStep
 from pyalluxio.path import has_prefix, upwards
 from pyalluxio.runtime.bounded_map import BoundedMap
 
-OVERWRITING_MAX = 10_000
+OVERWRITING_MAX = COMPLETED_MAX = 10_000
 FEW_TOPS = 8
 
 
@@ -46,6 +46,7 @@ class PublishedFiles:
     """The open publications, oldest first, and the new files that may replace any object.
 
     lookups  by path: an overwrite is complete, and the storage has yet to say which version it has replaced
+    completed_ms  by the ids of the latest new files: when each was completed, after a worker had reported its object
     """
 
     reconciler: Settler
@@ -55,6 +56,7 @@ class PublishedFiles:
         self._recorded = recorded
         self.open: dict[tuple[int, int], Publication] = {}
         self.lookups: dict[str, asyncio.Task[None]] = {}
+        self.completed_ms: BoundedMap[int, int] = BoundedMap(COMPLETED_MAX)
         self._by_path: dict[str, list[Publication]] = {}
         self._overwriting: BoundedMap[int, None] = BoundedMap(OVERWRITING_MAX)
 

@@ -449,7 +449,8 @@ class UnderStorages:
         new_hashes: list[steps.NewHash] = []
         condition = ABSENT if step.is_target_free and step.replaces is None else None
         may_be_directory = not self._names.is_current(step.new_path)
-        found = await ufs.object_to_move(step.ufs_path, step.new_ufs_path, may_be_directory=may_be_directory)
+        known = self._names.take_just_written(step.path, key_of(step.ufs_path)) if ufs.type_name == "s3" else None
+        found = await ufs.object_to_move(step.ufs_path, step.new_ufs_path, known, may_be_directory=may_be_directory)
         with _may_interrupt(ufs, step):
             status = await ufs.move_object(found, step.new_ufs_path, condition, partial(_note_hash, step, new_hashes))
             if not (is_temporary(step.path) or paths.is_below(step.new_path, paths.parent(step.path))):
