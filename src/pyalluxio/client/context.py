@@ -32,7 +32,6 @@ if TYPE_CHECKING:
     from pyalluxio.client.policy import Policy
     from pyalluxio.client.settings import Settings
     from pyalluxio.client.silent_workers import SilentWorkers
-    from pyalluxio.client.write.owned import OwnedChanges
     from pyalluxio.conf import Configuration
 
 log = logging.getLogger(__name__)
@@ -181,13 +180,6 @@ class Context:
         from pyalluxio.client.hits import Hits
 
         return self.shared(Hits)
-
-    @cached_property
-    def owned_changes(self) -> OwnedChanges:
-        """What has workers write and delete small objects."""
-        from pyalluxio.client.write.owned import OwnedChanges
-
-        return OwnedChanges(self)
 
     @property
     def settings(self) -> Settings:

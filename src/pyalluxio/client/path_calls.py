@@ -39,6 +39,7 @@ from pyalluxio.errors import (
     NotFound,
     OutOfRange,
 )
+from pyalluxio.runtime.forks import cached_property
 from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
 from pyalluxio.wire.gen import journal_file_pb2
@@ -48,7 +49,7 @@ if TYPE_CHECKING:
     from pyalluxio.client.policy import Policy
     from pyalluxio.client.read.file_reader import AsyncFileReader
     from pyalluxio.client.write.file_writer import AsyncFileWriter
-    from pyalluxio.client.write.owned import Result
+    from pyalluxio.client.write.owned import OwnedChanges, Result
     from pyalluxio.conf import Configuration
     from pyalluxio.wire.gen.block_worker_pb2 import CopyOf
 
@@ -493,7 +494,7 @@ class PathCalls:
 
         path = self._path(path)
         is_plain = not (alluxio_only or as_key or delete_mount_point) and file_id is None
-        outcome = await self._context.owned_changes.delete(path) if is_plain else Outcome.UNCHANGED
+        outcome = await self.owned_changes.delete(path) if is_plain else Outcome.UNCHANGED
         if outcome is Outcome.DONE:
             return
         wanted = options.delete(
@@ -872,6 +873,13 @@ class PathCalls:
                     raise
                 races_left -= 1  # the caller has seen nothing of the old version
 
+    @cached_property
+    def owned_changes(self) -> OwnedChanges:
+        """What has workers write and delete small objects."""
+        from pyalluxio.client.write.owned import OwnedChanges
+
+        return OwnedChanges(self._context)
+
     async def write_bytes(self, path: StrPath, data: Buffer, **wanted: Unpack[WriteArguments]) -> None:
         """Create a file with this content, retrying if a worker fails; the options are those of `create_file`."""
         from pyalluxio.client.write.owned import Outcome, require_own
@@ -895,7 +903,7 @@ class PathCalls:
         path = self._new_path(path)
         write_type = wanted.get("write_type") or (await self._context.defaults_for_write(path)).write_type
         may_overwrite = bool(wanted.get("overwrite"))
-        return await self._context.owned_changes.write(path, data, write_type, may_overwrite=may_overwrite, xattr={})
+        return await self.owned_changes.write(path, data, write_type, may_overwrite=may_overwrite, xattr={})
 
     async def _write_with_inode(self, path: StrPath, view: memoryview, wanted: WriteArguments) -> None:
         from pyalluxio.client.write.whole_file import write_whole

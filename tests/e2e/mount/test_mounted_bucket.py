@@ -212,6 +212,7 @@ def test_only_a_program_reads_a_file_that_a_listing_has_missed(folder: Folder, u
             return name not in {each.name for each in fs.list_status(top)}
 
         folder.put("first", b"data")
+        fs.get_status(top, sync_interval_ms=0)  # a young listing of the bucket lacks the folder
         name = next(filter(is_missed, map(str, range(20))))  # the listing may expire just then
         path = f"{top}/{name}"
         wait_until(lambda: name in {each.name for each in fs.list_status(top)})
@@ -252,7 +253,7 @@ def test_a_move_out_of_the_mount_keeps_a_newer_version(folder: Folder, is_learne
     assert f"{folder.here.name}/f" not in folder.service.keys(folder.bucket)
 
 
-def test_a_rename_takes_four_requests_and_a_deletion_one(folder: Folder) -> None:
+def test_a_rename_takes_three_requests_and_a_deletion_one(folder: Folder) -> None:
     # A new mount: one that has just read uncached files takes the next few lookups for reads, too.
     folder = replace(folder, here=folder.host.mount().here / "b" / folder.here.name)
     for number in range(60):
@@ -260,7 +261,7 @@ def test_a_rename_takes_four_requests_and_a_deletion_one(folder: Folder) -> None
     path = folder.listed(b"new")
     folder.requests()
     path.rename(folder.here / "0")
-    assert folder.requests() == ["HEAD", "PUT", "HEAD", "DELETE"]
+    assert folder.requests() == ["HEAD", "PUT", "DELETE"]
     subprocess.run(["rm", "-r", folder.here], check=True)
     assert len(folder.requests()) <= 60 * 1.2
     assert not [key for key in folder.service.keys(folder.bucket) if folder.here.name in key]

@@ -31,7 +31,8 @@ from pyalluxio.master.leases.survey import Survey
 from pyalluxio.master.namespace.freshness import max_ages
 from pyalluxio.master.namespace.freshness.freshness import Freshness
 from pyalluxio.master.namespace.freshness.known_names import KnownNames
-from pyalluxio.master.ops import complete_file, conflicts, delete, lost_files, older_version, rename
+from pyalluxio.master.namespace.freshness.sync_times import SyncTimes
+from pyalluxio.master.ops import complete_file, conflicts, delete, lost_files, older_version, rename, watches
 from pyalluxio.master.persist.publications import Publications
 from pyalluxio.master.rpc.files import folder_leases
 from pyalluxio.master.state.inode_tree import inode as inode_of
@@ -52,12 +53,15 @@ from pyalluxio.worker.leases import tenure
 from pyalluxio.worker.leases.catalog import Catalog
 from pyalluxio.worker.leases.folder_leases import FolderLeases
 from pyalluxio.worker.masters.writers_pins import Judgement, WritersPins
+from pyalluxio.worker.objects import changes, versions
+from pyalluxio.worker.objects.pages import Pages
 from pyalluxio.worker.rpc import cache_requests
 from pyalluxio.worker.store import BlockStore
 from pyalluxio.worker.ufs import known_files
 from pyalluxio.worker.ufs.publishing import Publication, Published
 from pyalluxio.worker.uploads.transfer import LocalTransfer
 from tests.sim.checker import Violation
+from tests.sim.cluster.changed import ChangingCluster
 from tests.sim.cluster.cluster import Cluster
 from tests.sim.cluster.faults import OUTAGES
 from tests.sim.cluster.leased import LeasedCluster
@@ -415,7 +419,11 @@ def recall_not_awaited() -> list[Change]:
 def tree_not_claimed() -> list[Change]:
     """The change of a folder claims only its name."""
     real = Ledger.claim
-    return [(Ledger, "claim", lambda self, claimed, now_s: real(self, dict.fromkeys(claimed, False), now_s))]
+
+    def claim(self: Ledger, claimed: Iterable[str], now_s: float, but_from: int = 0) -> Any:
+        return real(self, dict.fromkeys(claimed, False), now_s, but_from)
+
+    return [(Ledger, "claim", claim)]
 
 
 @mutant("has read the closed", calls=("close_folder",), run=OwningCluster)
@@ -464,6 +472,44 @@ def ids_not_reserved() -> list[Change]:
 def block_withheld_after_hand_over() -> list[Change]:
     """A block stays out of the reports although its object has got an inode."""
     return [(BlockStore, "disclose", lambda self, block_id: False)]
+
+
+# --- small changes ---------------------------------------------------------------------------------------------------
+
+
+@mutant("has listed", calls=("list_and_change",), run=ChangingCluster)
+def listing_outlives_a_change() -> list[Change]:
+    """The leader hears of a change, and goes on using its pages."""
+    return [(SyncTimes, "changed_by_worker", lambda *_: None)]
+
+
+@mutant(OLD_ANSWER, calls=("probe_and_put", "put_and_remove"), run=ChangingCluster)
+def page_outlives_own_change() -> list[Change]:
+    """A worker deletes or writes an object, and then answers from the page that it had before."""
+    return [(Pages, "note_change", lambda *_: None)]
+
+
+@mutant(OLD_ANSWER, calls=("remove",), run=ChangingCluster)
+def row_outlives_its_deletion() -> list[Change]:
+    return [(Catalog, "supersede", lambda *_: None)]
+
+
+@mutant("was created, but had", calls=("put_new",), run=ChangingCluster)
+def new_file_without_a_condition() -> list[Change]:
+    """The leader has no inode at a path, so only the bucket knows whether the name is taken."""
+    return [(changes, "ABSENT", None)]
+
+
+@mutant(f"{OLD_ANSWER}|{BROKEN_PROMISE}", "hold_up_uploads", calls=("put_and_remove",), run=ChangingCluster)
+def doubtful_write_not_watched() -> list[Change]:
+    """A late request brings back a deleted file."""
+    return [(watches, "begin_at", lambda *_: None)]
+
+
+@mutant("may not delete", calls=("list_and_change",), run=ChangingCluster)
+def own_time_is_kept() -> list[Change]:
+    """A listing has the time of the bucket's clock, so a written file counts as replaced by another program."""
+    return [(versions, "adopt_time", lambda *_: None)]
 
 
 # --- links -----------------------------------------------------------------------------------------------------------

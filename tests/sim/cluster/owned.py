@@ -54,6 +54,7 @@ CHECKS = (TRUE_STATUS, ONE_VERSION, PERMITTED, TRULY_CLOSED)
 
 class Visitor(Client):
     _cluster: OwningCluster
+    visit_pauses_s: tuple[float, ...] = (0.01, 2.0, 3.0)  # for a fault to meet the owners of a new folder
 
     async def run(self) -> None:
         own = configuration(self._cluster, "client", self.host, {"alluxio.security.login.username": "guest"})
@@ -143,7 +144,7 @@ class Visitor(Client):
             raise NotFound("The data set has no further folder.")
         visited.append(folder := FOLDERS[len(visited)])
         await self._look(folder)
-        await asyncio.sleep(self.rng.random() * self.rng.choice([0.01, 2.0, 3.0]))  # for a fault to meet its owners
+        await asyncio.sleep(self.rng.random() * self.rng.choice(self.visit_pauses_s))
         return folder
 
     async def _write(self, folder: str, name: str) -> None:

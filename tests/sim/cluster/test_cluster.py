@@ -24,7 +24,8 @@ from pyalluxio.errors import FailedPrecondition, UfsAccessDenied, Unavailable
 from pyalluxio.master.ops import live_writers
 from pyalluxio.ufs.reserved_paths import overflow_path
 from tests.sim.checker import Violation
-from tests.sim.cluster import damage, disks, leased, logs, owned, servers, shared, sockets, traffic, truth
+from tests.sim.cluster import changed, damage, disks, leased, logs, owned, servers, shared, sockets, traffic, truth
+from tests.sim.cluster.changed import ChangingCluster
 from tests.sim.cluster.checker import CHECKS
 from tests.sim.cluster.cluster import SETTLED, Cluster
 from tests.sim.cluster.forgetful import CONTINUED, FORGOTTEN, ForgetfulCluster
@@ -39,6 +40,7 @@ from tests.support.scale import IS_FULL
 FIXED = {
     LeasedCluster: 150 if IS_FULL else 3,
     OwningCluster: 50 if IS_FULL else 3,
+    ChangingCluster: 50 if IS_FULL else 3,
     LoggingCluster: 150 if IS_FULL else 2,
     Cluster: 150 if IS_FULL else 6,
     SharedCluster: 150 if IS_FULL else 3,
@@ -97,6 +99,7 @@ EXPECTED = {
         traffic.MISSING,
         *(f"done: {each}" for each in owned.OPERATIONS),
     ),
+    ChangingCluster: (*changed.CHECKS, *(f"done: {each}" for each in changed.OPERATIONS)),
     LeasedCluster: (traffic.LEASED, traffic.FETCHED, servers.OWNED, *(f"done: {each}" for each in leased.OPERATIONS)),
     ForgetfulCluster: (FORGOTTEN, CONTINUED),
     SharedCluster: (

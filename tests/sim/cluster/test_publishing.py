@@ -794,7 +794,7 @@ def test_a_damaged_overflowed_block_is_neither_read_nor_persisted() -> None:
 # --- costs -----------------------------------------------------------------------------------------------------------
 
 
-def test_a_small_file_is_written_through_with_five_calls() -> None:
+def test_a_small_file_with_an_inode_is_written_through_with_five_calls() -> None:
     """They are those of all processes together, whether the file is new or replaces one."""
 
     async def script(cluster: Scripted, admin: Client) -> None:
@@ -803,7 +803,7 @@ def test_a_small_file_is_written_through_with_five_calls() -> None:
         cluster.sockets.on_send = lambda kind, call: calls.add(call)
         for overwrite in (False, True):
             calls.clear()
-            await cluster.write(admin, "CACHE_THROUGH", overwrite=overwrite)
+            await cluster.write(admin, "CACHE_THROUGH", overwrite=overwrite, mode=0o600)
             names = Counter(call.name for call in calls if call.name not in set(PERIODIC) - {"getServiceVersion"})
             assert names == Counter(["CreateFile", "PutFile", "GetUfsInfo", "CommitBlock", "CompleteFile"])
             assert (await admin.fs.get_status(PATH)).in_alluxio_percentage == 100

@@ -146,6 +146,7 @@ def _of_masters(it: Private) -> dict[str, dict[str, list[Case]]]:
             "OpenFiles": refused(),
             "GetPage": refused(path=FILE, mayList=True),
         },
+        "ChangeService": {"AskAndTell": refused(), "ReportDoubt": refused(path=FILE, isDeletion=True)},
         "HoldService": {
             "GetDeletedFile": [Case({"fileId": it.file_id}, HIDDEN, HIDDEN)],
         },
@@ -254,6 +255,8 @@ def _of_workers(it: Private) -> dict[str, dict[str, list[Case]]]:
             "PutBlock": refused(id=unfinished, data=b"forged"),
             "PutFile": refused(command=store, data=b"forged"),
         },
+        # The worker's answer is "unchanged"; test_small_changes.py tries strangers in a bucket.
+        "ObjectService": {"ChangeObject": refused(OK, change={"path": FILE, "isDeletion": True})},
         "FirstReadService": {
             "AwaitCached": reads(OK),
         },

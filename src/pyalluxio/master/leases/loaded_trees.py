@@ -83,6 +83,10 @@ class LoadedTrees:
 
         await self._master.write(None, emit)
 
+    def contains(self, context: ReadContext, folder: str) -> bool:
+        is_loading = any(paths.has_prefix(folder, names.top) for names in self._loading)
+        return is_loading or bool(name_sums.stored_above(context.tx, folder))
+
     async def note_listed(self, youngest_ms: Mapping[str, int]) -> None:
         for names in self._loading:
             inside = (time_ms for folder, time_ms in youngest_ms.items() if paths.has_prefix(folder, names.top))

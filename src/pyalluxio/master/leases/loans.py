@@ -75,6 +75,10 @@ class Loans(Generic[Wait]):
         """Return a time before which the holder has no valid evidence about a path."""
         return max(self._vacant_s.get(above, -math.inf) for above in upwards(path))
 
+    def has_changed(self, path: str, since_s: float) -> bool:
+        """Return whether the holder has written or deleted an object since a time."""
+        return self._vacant_s.get(path, -math.inf) > since_s
+
     def claimed(self, path: str, claim: Claim[Wait], *, is_tree: bool) -> None:
         """Record a claim, whose number was drawn before it was sent."""
         earlier = self._claims.get(scope := claim_of(path, is_tree=is_tree))

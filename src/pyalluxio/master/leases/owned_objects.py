@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import asyncio
 import math
-from collections.abc import AsyncIterator, Callable, Container, Coroutine, Sequence
+from collections.abc import AsyncIterator, Callable, Container, Coroutine, Iterable, Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import takewhile
@@ -269,15 +269,21 @@ class OwnedObjects:
                 add_rows(message, page, numbers[holder])
             message.folders.extend(folders)
             calls.append(self._calls.call(COMPARE_PAGE, message))
-        replies = []
+        confirmed_count = 0
         for holder, reply in zip(holders, await asyncio.gather(*calls), strict=True):
             if reply is None:
                 await self._calls.go_on_without(holder, area.path)
             else:
-                replies.append(reply)
-        for differing in (each for reply in replies for each in reply.objects):
-            self._metadata.replaced[differing.path] = _asked_s(differing, self._master.freshness.now_s())
-        return sum(reply.confirmedCount for reply in replies)
+                confirmed_count += reply.confirmedCount
+                self._note_replaced(holder, reply.objects, span.asked_s)
+        return confirmed_count
+
+    def _note_replaced(self, holder: int, differing: Iterable[pb.OwnedObject], listed_s: float) -> None:
+        """Record the rows that a listing contradicts, unless their worker has written them since it began."""
+        loans = self._recalls.ledger.loans.get(holder)
+        for each in differing:
+            if loans is None or not loans.has_changed(each.path, listed_s):
+                self._metadata.replaced[each.path] = _asked_s(each, self._master.freshness.now_s())
 
     def _start(self, path: str, work: Coroutine[Any, Any, bool]) -> asyncio.Task[bool]:
         task = self._master.syncs.start(work, "hand-over")
@@ -327,6 +333,8 @@ class OwnedObjects:
                     each.voidAgeS = each.ageS
                     each.ClearField("ageS")
                     self._void[each.path] = each, sent_s
+                if loans.has_changed(each.path, sent_s):
+                    self.forget_version(each.path)
 
     async def _load_all(
         self, objects: Sequence[pb.OwnedObject], sent_s: float, *, is_outage: bool = False

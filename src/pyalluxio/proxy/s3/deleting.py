@@ -109,7 +109,7 @@ async def _is_deleted_by_worker(request: Request, address: Address, only_etag: s
     """Have the worker of its path delete a key, if it owns the object."""
     if address.path is None or address.is_folder or only_etag is not None or not request.settings.deletes_stored:
         return False
-    return await request.fs.context.owned_changes.delete(address.path, is_key=True) is Outcome.DONE
+    return await request.fs.owned_changes.delete(address.path, is_key=True) is Outcome.DONE
 
 
 async def _delete(

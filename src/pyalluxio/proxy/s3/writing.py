@@ -79,7 +79,7 @@ async def _write_small(
     address, (only_new, if_match) = request.address, conditions.of_write(request.exchange.headers)
     if address.path is None or address.is_folder or if_match is not None or xattr.get(REQUESTED):
         return await write_with_inode()
-    result = await request.fs.context.owned_changes.write(
+    result = await request.fs.owned_changes.write(
         address.path, data, await request.write_type(), may_overwrite=not only_new, xattr=of_object(xattr), is_key=True
     )
     if result.outcome is Outcome.DONE:

@@ -235,7 +235,7 @@ class Connection(asyncio.Protocol):
             self.is_open = False
             transport = self._socket.transport
             if not transport.is_closing():
-                with contextlib.suppress(OSError):
+                with contextlib.suppress(OSError, RuntimeError):  # uvloop has closed it if its opening was cancelled
                     transport.write_eof()  # a forked child may keep the descriptor open
             transport.abort()
 

@@ -42,6 +42,7 @@ class Row(Struct, array_like=True, gc=False):
     confirmed_s  when the bucket was asked, by `ObjectsHead.shift_s` later than on the host's clock
     is_listed    that was a listing of the leader, which goes on as long as it hears of uses
     is_unopened  only lookups and guesses have asked for it; see `master/namespace/sync/missed_files.py`
+    is_time_own  this worker has written it, and has not seen which time the bucket's clock gave it
     """
 
     block_id: BlockId
@@ -58,6 +59,7 @@ class Row(Struct, array_like=True, gc=False):
     confirmed_s: float = -math.inf
     is_listed: bool = False
     is_unopened: bool = False
+    is_time_own: bool = False
 
 
 class ObjectsHead(Struct, array_like=True, gc=False):

@@ -151,6 +151,8 @@ class OwnerService:
         while not request.hasOnlyFolders and (rows := next_rows(after)):
             for path, row in rows:
                 version = page.versions.get(after := paths.relative(path, folder))
+                if version is not None:
+                    versions.adopt_time(row, version)
                 if version is not None and versions.is_unchanged(row, version):
                     if catalog.head.has_moved(path.encode(), row):
                         continue  # its present worker may see a newer version at any time

@@ -87,6 +87,13 @@ def is_unchanged(row: Row, version: Version) -> bool:
     return has_content_of(row, version) and version.modified_ms <= row.modified_ms + ROUNDING_MS
 
 
+def adopt_time(row: Row, version: Version) -> None:
+    """Give a written object the time of its bucket, whose clock may differ by more than a rounding."""
+    if row.is_time_own and has_content_of(row, version):
+        row.modified_ms = version.modified_ms
+        row.is_time_own = False
+
+
 def is_listed(found: Row | Version | None, listed: Version | None) -> bool:
     """Return whether a version is the one in a listing of the leader, whose hash may come from a fingerprint."""
     if found is None or listed is None or abs(found.modified_ms - listed.modified_ms) > ROUNDING_MS:
@@ -126,7 +133,7 @@ def record_written(catalog: Catalog, lease: FolderLease, path: str, version: Ver
     now_ms = int(time.time() * 1000)
     found = version.length, version.modified_ms, version.content_hash, version.is_hash_opaque
     xattr = None if version.xattr is None else dated(version.xattr, version.modified_ms, now_ms)
-    row = Row(new_id, *found, xattr, now_ms, now_ms, stable_id, b"", confirmed_s=catalog.now_s())
+    row = Row(new_id, *found, xattr, now_ms, now_ms, stable_id, b"", confirmed_s=catalog.now_s(), is_time_own=True)
     catalog.put(path, row, lease.form)
     return row
 
@@ -145,6 +152,7 @@ def record(
     old = catalog.get(path)
     if old and has_content_of(old, version) and catalog.form_of(old).ufs_path(path) == form.ufs_path(path):
         row = old
+        adopt_time(row, version)
         row.xattr = attributes_after(old, version)
         row.modified_ms = row.modified_ms if is_unchanged(row, version) else version.modified_ms
     elif catalog.containers and not is_backup(path):  # ACLs do not decide who may read a backup

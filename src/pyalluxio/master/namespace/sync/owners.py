@@ -9,6 +9,7 @@ from msgspec import Struct
 
 from pyalluxio.master.namespace.freshness.sync_times import Span, SyncTimes
 from pyalluxio.master.namespace.storage.storage_findings import StorageFailed
+from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.load_metadata import FoundStatus
 from pyalluxio.master.ops.sync_tree import Area
 
@@ -58,6 +59,9 @@ class Loaded(Protocol):
 
     async def store(self, names: LoadedNames) -> None:
         """Journal that record at the end of the walk. Raises DiskFull."""
+
+    def contains(self, context: ReadContext, folder: str) -> bool:
+        """Return whether a folder is in a tree that has such a record, or is about to get one."""
 
     async def note_listed(self, youngest_ms: Mapping[str, int]) -> None:
         """End the records that a new page outdates, given the time of its youngest unloaded object in each folder."""

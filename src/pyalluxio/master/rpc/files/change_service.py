@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import math
+import sys
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
@@ -130,6 +131,8 @@ class ChangeService:
         expires = ages.allow_folder_leases and 0 < ages.listing_s < math.inf  # else only an inode shows a new file
         if not (expires and master.is_bucket(mount) and self._is_on(context)):
             return Verdict.UNFIT_FOLDER
+        if self._metadata.owners().loaded.contains(context, paths.parent(path)):
+            return Verdict.UNFIT_FOLDER  # only inodes keep its names known through an outage
         found = owned_changes.check(context, path)
         if master.published.at(path) or master.under_storages.health(mount.mount_id).is_away:
             return Verdict.DECLINED
@@ -212,11 +215,16 @@ class ChangeService:
         """
         changed = [each for each in told if each.outcome != pb.UNCHANGED and may_be_fetched(each.path)]
         done = [each for each in changed if each.outcome == pb.DONE]
+        loaded = self._metadata.owners().loaded
         try:
             with self._master.view() as context:
                 found = {each.path: self._end_evidence(context, each, holder) for each in changed}
+                folders = {paths.parent(each.path) for each in done}
+                outdated = {each: sys.maxsize for each in folders if loaded.contains(context, each)}
             claiming = self._recalls.claiming_changed([each.path for each in done], holder)
             await self._journal(changed, [each for each in found.values() if each is not None])
+            if outdated:  # a load has begun since the grant
+                await loaded.note_listed(outdated)
             if claiming is not None:
                 await claiming
         finally:
