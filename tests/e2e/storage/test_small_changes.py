@@ -98,7 +98,9 @@ def test_a_small_change_takes_one_request_and_no_inode(bucket, by):
 
     assert bucket.names() == ["seed"]
     path_count = metric(bucket.servers.master, "Master_TotalPaths")
-    assert methods(lambda key: bucket.write(by, key, b"first")) == {"PUT": len(KEYS)}
+    first = methods(lambda key: bucket.write(by, key, b"first"))
+    assert first.pop("HEAD", 0) <= len(bucket.servers.workers)  # each finds out whether the ETags are MD5s
+    assert first == {"PUT": len(KEYS)}
     assert methods(lambda key: bucket.write(by, key, key.encode())) == {"PUT": len(KEYS)}
     with FileSystem(properties=bucket.servers.client | NO_PREFETCH) as other:
         read = {}

@@ -20,6 +20,7 @@ from pyalluxio.client.write.whole_file import MayHaveWon
 from pyalluxio.client.write.write_order import Change
 from pyalluxio.errors import (
     AlluxioError,
+    ConnectionRefused,
     InvalidArgument,
     PermissionDenied,
     Unauthenticated,
@@ -146,13 +147,18 @@ class OwnedChanges:
     async def _call(self, address: WorkerAddress, request: pb.ObjectChange) -> Result:
         context = self._context
         path = request.change.path
+        channel = context.channel(address)
+        is_sent = False
         try:
             with context.silent.waiting(path, address, REPLY_S, lambda other: True):
-                reply = await context.channel(address).unary(method(OBJECTS, "ChangeObject"), request, REPLY_S)
+                await channel.connect(REPLY_S)
+                is_sent = True
+                reply = await channel.unary(method(OBJECTS, "ChangeObject"), request, REPLY_S)
         except AlluxioError as error:
             log.debug("The worker at %s has not changed %s: %s", address, path, error)
             self._avoid(address)
-            return _UNCHANGED if isinstance(error, _NOT_BEGUN) else Result(Outcome.UNANSWERED)
+            may_have_begun = is_sent and not isinstance(error, (*_NOT_BEGUN, ConnectionRefused))
+            return Result(Outcome.UNANSWERED) if may_have_begun else _UNCHANGED
         if reply.isFolderUnfit:
             self._avoid(paths.parent(path))
         outcome = {pb.DONE: Outcome.DONE, pb.UNKNOWN: Outcome.SENT}.get(reply.outcome, Outcome.UNCHANGED)
