@@ -80,7 +80,7 @@ class OpenedFile(NamedTuple):
 
 
 # The options of `write_bytes` that an object without an inode can follow.
-_WITHOUT_INODE = frozenset({"write_type", "recursive", "overwrite", "length_bytes", "expected_bytes"})
+_WITHOUT_INODE = frozenset({"write_type", "recursive", "overwrite", "length_bytes", "expected_bytes", "source_mode"})
 
 
 class _InternalOptions(NamedTuple):
@@ -886,6 +886,12 @@ class PathCalls:
 
         view = memoryview(data).cast("B")  # type: ignore[arg-type]  # see `Buffer`
         result = await self._write_at_worker(path, view, wanted)
+        if result.needs_folder:
+            if not await self.owned_changes.wait_for_first_write(self._path(path)):
+                with self.owned_changes.first_write(self._path(path)):
+                    await self._write_with_inode(path, view, wanted)
+                return
+            result = await self._write_at_worker(path, view, wanted)
         if result.outcome is Outcome.DONE:
             return
         try:

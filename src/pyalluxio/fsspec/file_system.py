@@ -34,7 +34,7 @@ from pyalluxio.client.append.files import Append, AppendedText, AppendingFile, P
 from pyalluxio.client.blocking.blocking_files import NewText
 from pyalluxio.client.blocking.session import Session
 from pyalluxio.client.callers_thread import continued
-from pyalluxio.client.copy.file_copy import ClusterFile, copy_to_cluster, copy_to_local, open_local
+from pyalluxio.client.copy.file_copy import ClusterFile, copy_to_cluster, copy_to_local, open_local, upload
 from pyalluxio.client.copy.moving import Mover, is_other_mount
 from pyalluxio.client.file_system import authority_of
 from pyalluxio.client.object_attributes import open_to_copy
@@ -746,7 +746,7 @@ class AlluxioFileSystem(WholeCopies):
                 options.setdefault("expected_bytes", source.size_bytes)
                 await self._write_pending(rpath, lambda writer: source.copy_to(writer.write), **options)
             else:
-                await copy_to_cluster(await self.client(), source, rpath, **options)
+                await upload(await self.client(), source, rpath, **options)
 
     def _is_in_transaction(self) -> bool:
         """Return whether a write joins a transaction. That ends by a synchronous call, so only those can."""

@@ -95,7 +95,7 @@ def test_reads_and_writes_outlast_their_timeouts(front, hasty):
     """A file would fail after three minutes, while its bytes are moving."""
     top = f"/{front.name}"
     front.service.put(front.name, "slow-read", DATA[: 2 * MB])
-    status = hasty.get_status(f"{top}/slow-read")
+    status = hasty.get_status(f"{top}/slow-read", sync_interval_ms=0)
     with hasty.open_file(status.path, status=status) as file, held(front, is_transfer) as (seen, pool):
         reading = pool.submit(file.read)
         writes = [

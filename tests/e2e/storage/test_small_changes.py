@@ -9,6 +9,7 @@ import threading
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 
+import fsspec
 import pytest
 from botocore.exceptions import ClientError
 
@@ -36,6 +37,8 @@ def shared(s3, tmp_path_factory):
         cluster.spread(folder, master=master) as servers,
         proxy.running(folder / "proxy", servers.client | NO_PREFETCH) as endpoint,
     ):
+        with FileSystem(properties=servers.client) as fs:
+            wait_until(lambda: all(each.holds_leases for each in fs._run(fs._core.context.workers(fresh=True))))
         yield s3, recorder, servers, endpoint.s3()
 
 
@@ -124,6 +127,18 @@ def test_each_change_shows_at_once(bucket, by):
             bucket.delete(by, "set/new")
             with pytest.raises(NotFound):
                 other.read_bytes(path)
+
+
+def test_an_uploaded_folder_gets_no_inodes_for_its_small_files(bucket, tmp_path):
+    """That is how most data sets arrive. The first file makes the folder, and the parallel ones wait for that."""
+    for key in KEYS:
+        (tmp_path / key).parent.mkdir(exist_ok=True)
+        (tmp_path / key).write_text(key)
+    before = bucket.calls_with_inode()
+    files = fsspec.filesystem("alluxio", properties=bucket.servers.client | NO_PREFETCH)
+    files.put(f"{tmp_path}/set/", bucket.path("new/set"), recursive=True)
+    assert (bucket.calls_with_inode() - before)["CreateFile"] <= 1
+    assert [bucket.content(f"new/{key}") for key in KEYS] == [key.encode() for key in KEYS]
 
 
 def test_a_key_implies_its_folders_and_takes_them_along(bucket):

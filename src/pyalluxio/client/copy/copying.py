@@ -22,6 +22,7 @@ from pyalluxio.client.copy.file_copy import (
     copy_to_local,
     no_progress,
     open_local,
+    upload,
 )
 from pyalluxio.client.copy.local_names import LOCAL_SCHEME, local_path, refused
 from pyalluxio.client.object_attributes import open_to_copy
@@ -101,7 +102,7 @@ class Copier:
 
     async def _upload(self, item: Item, advance: Advance) -> None:
         with await open_local(local_path(item.source), self.buffer_bytes, advance) as source:
-            await copy_to_cluster(self.fs, source, item.target, policy=self.policy, overwrite=self.overwrite)
+            await upload(self.fs, source, item.target, policy=self.policy, overwrite=self.overwrite)
 
     async def _download(self, item: Item, advance: Advance) -> None:
         async with await self.fs.open_file(item.source) as reader:

@@ -32,7 +32,7 @@ _Piece = TypeVar("_Piece")
 
 T = TypeVar("T")
 
-# A local file of up to this size is read before its copy is created, which can then take a single commit.
+# A local file of up to this size is read before its copy is created, which then takes one call.
 SMALL_BYTES = 256 << 10
 
 # Gets the number of bytes after each piece, and a negative number when a copy starts over.
@@ -47,9 +47,8 @@ def no_progress(_: float) -> None:
 
 
 class Source(ABC):
-    """The content of a copy. `size_bytes` is its expected length; with `is_in_memory` it is the exact one."""
+    """The content of a copy. `size_bytes` is its expected length."""
 
-    is_in_memory = False
     mode: int | None = None  # of a file; its copy in a folder gets no more rights
 
     def __init__(self, size_bytes: int, piece_bytes: int, advance: Advance = no_progress) -> None:
@@ -75,7 +74,7 @@ class Source(ABC):
 
 
 class LocalFile(Source):
-    """An open file or pipe of this machine; see `open_local`."""
+    """An open file or pipe of this machine; see `open_local`. content  all of a small file"""
 
     def __init__(self, path: Path, piece_bytes: int, advance: Advance) -> None:
         self._file = FileIO(path)
@@ -83,13 +82,13 @@ class LocalFile(Source):
             found = os.fstat(self._file.fileno())
             super().__init__(found.st_size, piece_bytes, advance)
             self.mode = found.st_mode if stat.S_ISREG(found.st_mode) else None
-            self._content = self._small_content()
+            self.content = self._small_content()
         except BaseException:
             self.close()
             raise
         self._was_read = False
-        if self._content is not None:
-            self.size_bytes, self.is_in_memory = len(self._content), True
+        if self.content is not None:
+            self.size_bytes = len(self.content)
 
     def _small_content(self) -> bytes | None:
         """Return all of a small file. Pipes and the files of /proc report a size of 0, and are streamed."""
@@ -102,8 +101,8 @@ class LocalFile(Source):
         return None
 
     async def pieces(self) -> AsyncGenerator[bytes, None]:
-        if self._content is not None:
-            yield self._content
+        if self.content is not None:
+            yield self.content
             return
         if self._was_read:
             if not self._file.seekable():
@@ -220,8 +219,7 @@ async def copy_to_cluster(
         if before_end is not None:
             await before_end()
 
-    size = {"length_bytes": source.size_bytes, "deferred": True} if source.is_in_memory else {}
-    options = {"recursive": True, "expected_bytes": source.size_bytes, "source_mode": source.mode, **size, **options}
+    options = {"recursive": True, "expected_bytes": source.size_bytes, "source_mode": source.mode, **options}
     writer = await fs.create_file(target, **options)
     try:
         await write_whole(fs, writer, fill, **options)
@@ -229,6 +227,15 @@ async def copy_to_cluster(
         await _delete_unfinished(fs, target, file_ids)
         raise
     return file_ids[-1]
+
+
+async def upload(fs: PathCalls, source: LocalFile, target: str, **options: Any) -> None:
+    """Like `copy_to_cluster`, for a local file. A small one is written in one call."""
+    if source.content is None:
+        await copy_to_cluster(fs, source, target, **options)
+        return
+    options = {"recursive": True, "source_mode": source.mode, **options}
+    await source.copy_to(lambda content: fs.write_bytes(target, content, **options))
 
 
 async def _delete_unfinished(fs: PathCalls, path: str, file_ids: Collection[int]) -> None:

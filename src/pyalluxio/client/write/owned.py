@@ -6,10 +6,11 @@ may know the outcome. In both cases the caller goes on by the leader's route, as
 
 from __future__ import annotations
 
+import asyncio
 import logging
 import secrets
-from collections.abc import Mapping
-from contextlib import suppress
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, suppress
 from enum import Enum, auto
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
@@ -32,7 +33,7 @@ from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
 from pyalluxio.wire.gen import owned_change_pb2 as pb
 from pyalluxio.wire.leases import may_be_fetched
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.owned_changes import CHANGES, OBJECTS, REPLY_S
+from pyalluxio.wire.owned_changes import CHANGES, OBJECTS, REPLY_S, SEND_S
 
 if TYPE_CHECKING:
     from pyalluxio.client.context import Context
@@ -55,10 +56,13 @@ class Outcome(Enum):
 
 
 class Result(NamedTuple):
-    """etag  of an object that is written"""
+    """etag          of an object that is written
+    needs_folder  the only obstacle is that the folder has no inode
+    """
 
     outcome: Outcome
     etag: str = ""
+    needs_folder: bool = False
 
 
 _UNCHANGED = Result(Outcome.UNCHANGED)
@@ -70,6 +74,7 @@ class OwnedChanges:
     def __init__(self, context: Context) -> None:
         self._context = context
         self._avoided_s: BoundedMap[str | WorkerAddress, float] = BoundedMap(AVOIDED_MAX)  # until when
+        self._first_writes: dict[str, asyncio.Event] = {}  # by folder
 
     async def write(
         self,
@@ -99,6 +104,26 @@ class OwnedChanges:
         if not self._may_try(path):
             return Outcome.UNCHANGED
         return (await self._send(pb.ObjectChange(change=pb.Change(path=path, isDeletion=True, isKey=is_key)))).outcome
+
+    async def wait_for_first_write(self, path: str) -> bool:
+        """Wait for the write that gives the folder of a path its inode; return False if none is under way."""
+        if (has_ended := self._first_writes.get(paths.parent(path))) is None:
+            return False
+        with suppress(TimeoutError):
+            async with asyncio.timeout(SEND_S):
+                await has_ended.wait()
+        return True
+
+    @contextmanager
+    def first_write(self, path: str) -> Iterator[None]:
+        """Surround that write, which takes the leader's route. Without it, all parallel writes would take it."""
+        folder = paths.parent(path)
+        has_ended = self._first_writes[folder] = asyncio.Event()
+        try:
+            yield
+        finally:
+            del self._first_writes[folder]
+            has_ended.set()
 
     def _may_try(self, path: str) -> bool:
         context = self._context
@@ -159,10 +184,10 @@ class OwnedChanges:
             self._avoid(address)
             may_have_begun = is_sent and not isinstance(error, (*_NOT_BEGUN, ConnectionRefused))
             return Result(Outcome.UNANSWERED) if may_have_begun else _UNCHANGED
-        if reply.isFolderUnfit:
+        if reply.obstacle == pb.Verdict.UNFIT_FOLDER:
             self._avoid(paths.parent(path))
         outcome = {pb.DONE: Outcome.DONE, pb.UNKNOWN: Outcome.SENT}.get(reply.outcome, Outcome.UNCHANGED)
-        return Result(outcome, reply.etag)
+        return Result(outcome, reply.etag, reply.obstacle == pb.Verdict.NEEDS_FOLDER)
 
 
 class _Files(Protocol):

@@ -81,14 +81,14 @@ class ObjectChange(_message.Message):
     def __init__(self, clusterId: _Optional[str] = ..., change: _Optional[_Union[Change, _Mapping]] = ..., data: _Optional[bytes] = ..., xattr: _Optional[_Mapping[str, bytes]] = ..., isCached: _Optional[bool] = ..., crc32c: _Optional[int] = ...) -> None: ...
 
 class ObjectChanged(_message.Message):
-    __slots__ = ("outcome", "etag", "isFolderUnfit")
+    __slots__ = ("outcome", "etag", "obstacle")
     OUTCOME_FIELD_NUMBER: _ClassVar[int]
     ETAG_FIELD_NUMBER: _ClassVar[int]
-    ISFOLDERUNFIT_FIELD_NUMBER: _ClassVar[int]
+    OBSTACLE_FIELD_NUMBER: _ClassVar[int]
     outcome: Outcome
     etag: str
-    isFolderUnfit: bool
-    def __init__(self, outcome: _Optional[_Union[Outcome, str]] = ..., etag: _Optional[str] = ..., isFolderUnfit: _Optional[bool] = ...) -> None: ...
+    obstacle: Verdict.Kind
+    def __init__(self, outcome: _Optional[_Union[Outcome, str]] = ..., etag: _Optional[str] = ..., obstacle: _Optional[_Union[Verdict.Kind, str]] = ...) -> None: ...
 
 class Changes(_message.Message):
     __slots__ = ("holder", "changes")
@@ -114,12 +114,14 @@ class Verdict(_message.Message):
         NEEDS_LEASE: _ClassVar[Verdict.Kind]
         NEEDS_PAGE: _ClassVar[Verdict.Kind]
         HEARD: _ClassVar[Verdict.Kind]
+        NEEDS_FOLDER: _ClassVar[Verdict.Kind]
     DECLINED: Verdict.Kind
     GRANTED: Verdict.Kind
     UNFIT_FOLDER: Verdict.Kind
     NEEDS_LEASE: Verdict.Kind
     NEEDS_PAGE: Verdict.Kind
     HEARD: Verdict.Kind
+    NEEDS_FOLDER: Verdict.Kind
     KIND_FIELD_NUMBER: _ClassVar[int]
     LISTEDHASH_FIELD_NUMBER: _ClassVar[int]
     kind: Verdict.Kind

@@ -63,8 +63,11 @@ PAUSE_S = 30.0  # after a bucket has failed or been too slow
 MOUNTS_MAX = 1000
 
 
-class _UnfitFolder(Declined):
+class _Obstacle(Declined):
     """Other changes in this folder would be declined, too."""
+
+    def __init__(self, kind: Verdict.Kind = Verdict.UNFIT_FOLDER) -> None:
+        self.kind = kind
 
 
 class _Change:
@@ -155,7 +158,8 @@ class Changes:
             async with asyncio.timeout_at(until_s):
                 await self._ask(change, request)
         except (Declined, AlluxioError, TimeoutError) as error:
-            reply.isFolderUnfit = isinstance(error, _UnfitFolder)
+            if isinstance(error, _Obstacle):
+                reply.obstacle = error.kind
             if change.may_be_granted:
                 await self._calls.verdict_on(change.told)
             return
@@ -207,8 +211,8 @@ class Changes:
                     await self._pages.have_listed(path)
                 case Verdict.NEEDS_LEASE if await self._get_lease(change):
                     pass
-                case Verdict.UNFIT_FOLDER:
-                    raise _UnfitFolder
+                case Verdict.UNFIT_FOLDER | Verdict.NEEDS_FOLDER as kind:
+                    raise _Obstacle(kind)
                 case _:
                     raise Declined
         raise Declined
@@ -223,7 +227,7 @@ class Changes:
         form = lease.form
         length = change.wanted.lengthBytes
         if now_s() < self._paused_s.get(form.mount_id, 0.0):
-            raise _UnfitFolder
+            raise _Obstacle
         if length > form.length_max:
             raise Declined
         self._uploader.mounts.require_in_use(form.mount_id)
@@ -233,9 +237,9 @@ class Changes:
             return
         with briefly():
             if not await ufs.decides_conditions(change.ufs_path, length):
-                raise _UnfitFolder  # only the leader's lock can keep two writers apart there
+                raise _Obstacle  # only the leader's lock can keep two writers apart there
             if change.wanted.isKey and not await _gives_md5(ufs):
-                raise _UnfitFolder  # S3 clients compare the ETag with it, so an inode has to record that
+                raise _Obstacle  # S3 clients compare the ETag with it, so an inode has to record that
         if not self._questions.has_ids():
             await shield(self._questions.ask(lease_pb2.Question()))
 

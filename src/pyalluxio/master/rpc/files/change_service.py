@@ -175,7 +175,7 @@ class ChangeService:
         if change.isKey:
             return None
         if len(found.missing) > 1:
-            return Verdict.NEEDS_PAGE
+            return Verdict.NEEDS_FOLDER
         if listed is not None and listed.segment.span.asked_s > self._master.freshness.now_s() - ages.listing_s:
             return None
         first = times.segment(paths.parent(change.path), mount.path, "", NEVER_S, is_compared=False)
