@@ -485,7 +485,7 @@ async def test_endpoint_does_not_acknowledge_a_deletion_whose_id_has_expired() -
         request: Any = SimpleNamespace(status=status, fs=fs, settings=settings)
         address: Any = SimpleNamespace(path="/d/a", is_folder=False)
         with pytest.raises(Unavailable, match="try again"):
-            await deleting._delete(request, address, None)
+            await deleting._delete(request, address, None, await status("/d/a"))
         assert "d/a" in bucket.objects
-        assert await deleting._delete(request, address, None) == "/d/a"
+        assert await deleting._delete(request, address, None, await status("/d/a")) == "/d/a"
         assert "d/a" not in bucket.objects
