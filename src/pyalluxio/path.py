@@ -32,6 +32,8 @@ _MARK_MAX = (1 << 64) - 1
 NAME_BYTES_MAX = 255
 _TEMPORARY = re.compile(r"\.alluxio\.0x[0-9A-F]{16}\.tmp$")
 _TEMPORARY_PART = re.compile(r"\.alluxio\.0x[0-9A-F]{16}\.tmp(?=/|$)")
+# Programs rename such files at once: `0.5f3c9a1b.partial` of Zarr and rclone, `model.pt.tmp`.
+TEMPORARY_FILE = re.compile(r"\.(?:partial|part|tmp|temp)$", re.IGNORECASE)
 _CONTROLS = re.compile(r"[\x00-\x08\x0a-\x1f\x7f-\x9f]")
 
 

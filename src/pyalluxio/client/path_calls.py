@@ -49,7 +49,7 @@ if TYPE_CHECKING:
     from pyalluxio.client.policy import Policy
     from pyalluxio.client.read.file_reader import AsyncFileReader
     from pyalluxio.client.write.file_writer import AsyncFileWriter
-    from pyalluxio.client.write.owned import OwnedChanges, Result
+    from pyalluxio.client.write.owned import OwnedChanges
     from pyalluxio.conf import Configuration
     from pyalluxio.wire.gen.block_worker_pb2 import CopyOf
 
@@ -77,10 +77,6 @@ class OpenedFile(NamedTuple):
         if self.version.data is not None:
             reader.hold(self.version.data)
         return reader
-
-
-# The options of `write_bytes` that an object without an inode can follow.
-_WITHOUT_INODE = frozenset({"write_type", "recursive", "overwrite", "length_bytes", "expected_bytes", "source_mode"})
 
 
 class _InternalOptions(NamedTuple):
@@ -882,48 +878,7 @@ class PathCalls:
 
     async def write_bytes(self, path: StrPath, data: Buffer, **wanted: Unpack[WriteArguments]) -> None:
         """Create a file with this content, retrying if a worker fails; the options are those of `create_file`."""
-        from pyalluxio.client.write.owned import Outcome, require_own
+        from pyalluxio.client.write.whole_bytes import write_bytes
 
         view = memoryview(data).cast("B")  # type: ignore[arg-type]  # see `Buffer`
-        result = await self._write_at_worker(path, view, wanted)
-        if result.needs_folder:
-            if not await self.owned_changes.wait_for_first_write(self._path(path)):
-                with self.owned_changes.first_write(self._path(path)):
-                    await self._write_with_inode(path, view, wanted)
-                return
-            result = await self._write_at_worker(path, view, wanted)
-        if result.outcome is Outcome.DONE:
-            return
-        try:
-            await self._write_with_inode(path, view, wanted)
-        except AlreadyExists:
-            if result.outcome is Outcome.UNCHANGED or wanted.get("overwrite"):
-                raise
-            await require_own(self, self._path(path), view, result, is_conditional=wanted.get("overwrite") is False)
-
-    async def _write_at_worker(self, path: StrPath, data: memoryview, wanted: WriteArguments) -> Result:
-        from pyalluxio.client.write.owned import Outcome, Result
-
-        if any(value is not None for name, value in wanted.items() if name not in _WITHOUT_INODE):
-            return Result(Outcome.UNCHANGED)
-        path = self._new_path(path)
-        write_type = wanted.get("write_type") or (await self._context.defaults_for_write(path)).write_type
-        may_overwrite = bool(wanted.get("overwrite"))
-        return await self.owned_changes.write(path, data, write_type, may_overwrite=may_overwrite, xattr={})
-
-    async def _write_with_inode(self, path: StrPath, view: memoryview, wanted: WriteArguments) -> None:
-        from pyalluxio.client.write.whole_file import write_whole
-
-        async def fill(writer: AsyncFileWriter) -> None:
-            await writer.write(view)
-
-        wanted = wanted | {"length_bytes": len(view), "deferred": True}
-        races = OVERWRITE_RACES_MAX if wanted.get("overwrite") and wanted.get("if_file_id") is None else 0
-        for races_left in range(races, -1, -1):
-            writer = await self.create_file(path, **wanted)
-            try:
-                await write_whole(self, writer, fill, **wanted)
-                return
-            except NotFound:  # at a free path, another writer can replace the incomplete file; the last one wins
-                if not races_left or not await self.exists(path):
-                    raise
+        await write_bytes(self, self._new_path(path), view, dict(wanted))

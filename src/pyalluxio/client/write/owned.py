@@ -12,12 +12,11 @@ import secrets
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from enum import Enum, auto
-from typing import TYPE_CHECKING, NamedTuple, Protocol
+from typing import TYPE_CHECKING, NamedTuple
 
 from pyalluxio import path as paths
 from pyalluxio.client.masters.master_client import OwnChanges
 from pyalluxio.client.policy import LocalUntilFull
-from pyalluxio.client.write.whole_file import MayHaveWon
 from pyalluxio.client.write.write_order import Change
 from pyalluxio.errors import (
     AlluxioError,
@@ -80,7 +79,7 @@ class OwnedChanges:
         self,
         path: str,
         data: bytes | memoryview,
-        write_type: str,
+        write_type: str | None,
         *,
         may_overwrite: bool,
         xattr: Mapping[str, bytes],
@@ -92,7 +91,11 @@ class OwnedChanges:
         has_policy = type(settings.write_policy) is not LocalUntilFull
         is_placed = defaults.replication_min or defaults.write_tier or settings.target_media or has_policy
         is_small = 0 < len(data) <= min(SMALL_BLOCK_BYTES_MAX, defaults.block_size_bytes)
-        if write_type not in ("CACHE_THROUGH", "THROUGH") or is_placed or not is_small or not self._may_try(path):
+        will_be_renamed = paths.TEMPORARY_FILE.search(path)  # which needs an inode
+        if is_placed or not is_small or will_be_renamed or not self._may_try(path):
+            return _UNCHANGED
+        write_type = write_type or (await self._context.defaults_for_write(path)).write_type
+        if write_type not in ("CACHE_THROUGH", "THROUGH"):
             return _UNCHANGED
         change = pb.Change(path=path, isKey=is_key, mayOverwrite=may_overwrite, mode=defaults.file_mode)
         request = pb.ObjectChange(change=change, data=bytes(data), xattr=xattr, isCached=write_type == "CACHE_THROUGH")
@@ -116,7 +119,7 @@ class OwnedChanges:
 
     @contextmanager
     def first_write(self, path: str) -> Iterator[None]:
-        """Surround that write, which takes the leader's route. Without it, all parallel writes would take it."""
+        """Surround that write. Without it, all parallel writes would take the leader's route."""
         folder = paths.parent(path)
         has_ended = self._first_writes[folder] = asyncio.Event()
         try:
@@ -188,21 +191,3 @@ class OwnedChanges:
             self._avoid(paths.parent(path))
         outcome = {pb.DONE: Outcome.DONE, pb.UNKNOWN: Outcome.SENT}.get(reply.outcome, Outcome.UNCHANGED)
         return Result(outcome, reply.etag, reply.obstacle == pb.Verdict.NEEDS_FOLDER)
-
-
-class _Files(Protocol):
-    async def read_bytes(self, path: str) -> bytes: ...
-
-
-async def require_own(fs: _Files, path: str, data: bytes | memoryview, first: Result, *, is_conditional: bool) -> None:
-    """Check whose file it is, after the repetition of a write in doubt has found its name taken. Raises MayHaveWon.
-
-    Two writers with a condition and equal bytes must not both win. So there the worker must have sent its request.
-    """
-    with suppress(AlluxioError):
-        if (first.outcome is Outcome.SENT or not is_conditional) and await fs.read_bytes(path) == data:
-            return
-    raise MayHaveWon(
-        f"{path} may or may not have been stored: its worker could not say, and the name is taken now. Read the file "
-        "before you repeat the change."
-    )

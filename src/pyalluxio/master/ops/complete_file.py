@@ -43,8 +43,6 @@ _IF_FOLDER = (
 
 # As a word of the name: `_temporary` of Hadoop, `tmp-checkpoint-500`, `500.orbax-checkpoint-tmp`, `step-500.tmp`.
 TEMPORARY_FOLDER = re.compile(r"(?<![a-z])(?:tmp|temp|temporary)(?![a-z])", re.IGNORECASE)
-# As the end of a file's name: `0.5f3c9a1b.partial` of Zarr and rclone, `model.pt.tmp`, `video.mp4.part`.
-TEMPORARY_FILE = re.compile(r"\.(?:partial|part|tmp|temp)$", re.IGNORECASE)
 
 
 class CompleteFileRequest(Struct):
@@ -214,7 +212,7 @@ def schedule_persist(context: OpContext, inode: Inode, path: str, wait_ms: int) 
         return
     if inode.persistence_state != TO_BE_PERSISTED:
         context.emit(UpdateInodeEntry(id=inode.id, persistence_state=TO_BE_PERSISTED))
-    is_temporary = bool(TEMPORARY_FOLDER.search(paths.parent(path)) or TEMPORARY_FILE.search(path))
+    is_temporary = bool(TEMPORARY_FOLDER.search(paths.parent(path)) or paths.TEMPORARY_FILE.search(path))
     may_be_held = is_temporary and not wait_ms and is_bucket(context.mounts.mount_of(path).ufs_uri)
     context.effects.append(PersistFile(inode.id, wait_ms, may_be_held))
 

@@ -16,12 +16,12 @@ from contextlib import AbstractContextManager
 from msgspec import Struct
 
 from pyalluxio.journal.entries import PERSISTED
-from pyalluxio.master.ops.complete_file import TEMPORARY_FILE, TEMPORARY_FOLDER
+from pyalluxio.master.ops.complete_file import TEMPORARY_FOLDER
 from pyalluxio.master.persist.persistence import Persistence
 from pyalluxio.master.state import inode_tree
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.tx import INODES, ReadTx
-from pyalluxio.path import without_mark
+from pyalluxio.path import TEMPORARY_FILE, without_mark
 
 FILES_MAX = 10_000
 FILE_WAIT_MS = 5_000  # if only the file's own name is temporary

@@ -14,8 +14,9 @@ from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.hidden_keys import NewObject
 from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.client.write.new_file import require_options
-from pyalluxio.client.write.owned import Outcome, require_own
+from pyalluxio.client.write.owned import Outcome
 from pyalluxio.client.write.passed_parts import Credit, Write
+from pyalluxio.client.write.whole_bytes import require_own
 from pyalluxio.client.write.whole_file import write_whole
 from pyalluxio.errors import (
     AlluxioError,
