@@ -16,7 +16,7 @@ from weakref import WeakSet, ref
 from pyalluxio.client.options import Defaults
 from pyalluxio.concurrency import retry
 from pyalluxio.concurrency.background import BackgroundTasks
-from pyalluxio.concurrency.shielding import shield
+from pyalluxio.concurrency.shielding import quiet_task, shield
 from pyalluxio.conf.sources import UNSHARED_ROOT
 from pyalluxio.errors import AlluxioError, Unavailable
 from pyalluxio.runtime.forks import cached_property
@@ -127,6 +127,7 @@ class Context:
         self._defaults_at: dict[str | None, Defaults] = {None: settings.defaults} if settings else {}
         self._path_defaults: Mapping[str, Mapping[str, str]] = {}
         self._path_defaults_end_s = math.inf
+        self._renewing: asyncio.Future[None] | None = None
         self.had_unshared_root = False  # when this client connected
         self.clock = clock
         self.chance = chance or retry.JITTER
@@ -222,9 +223,15 @@ class Context:
 
     async def defaults_for_write(self, path: str) -> Defaults:
         """Like `defaults_at`, but renew expired defaults first: the write type of a folder may have changed."""
-        if (now_s := self.clock()) >= self._path_defaults_end_s:
-            self.follow_path_defaults((await self.master.advice(cluster=False, paths=True)).paths, now_s)
+        if self.clock() >= self._path_defaults_end_s:
+            if self._renewing is None or self._renewing.done():  # parallel writers share the call
+                self._renewing = quiet_task(self._renew_path_defaults())
+            await shield(self._renewing)
         return self.defaults_at(path)
+
+    async def _renew_path_defaults(self) -> None:
+        asked_s = self.clock()
+        self.follow_path_defaults((await self.master.advice(cluster=False, paths=True)).paths, asked_s)
 
     async def with_condition(self, write_type: str) -> str:
         """Return the type of a write with a condition. Only the storage knows its other writers, so it has to decide.
