@@ -31,7 +31,10 @@ KEYS = [f"set/{number:02}" for number in range(24)]
 @pytest.fixture(scope="module")
 def shared(s3, tmp_path_factory):
     folder = tmp_path_factory.mktemp("changes")
-    master = {"alluxio.user.file.writetype.default": "CACHE_THROUGH"}
+    master = {
+        "alluxio.user.file.writetype.default": "CACHE_THROUGH",
+        "alluxio.security.authorization.permission.supergroup": "daemon",
+    }
     with (
         odd_service(s3.endpoint) as recorder,
         cluster.spread(folder, master=master) as servers,
@@ -139,6 +142,20 @@ def test_an_uploaded_folder_gets_no_inodes_for_its_small_files(bucket, tmp_path)
     files.put(f"{tmp_path}/set/", bucket.path("new/set"), recursive=True)
     assert (bucket.calls_with_inode() - before)["CreateFile"] <= 1
     assert [bucket.content(f"new/{key}") for key in KEYS] == [key.encode() for key in KEYS]
+
+
+def test_a_further_superuser_writes_without_inodes(shared):
+    """So do colleagues, and S3 clients at the endpoint of `up`. None of them owns the storage's folder."""
+    client = shared[2].client
+    with (
+        FileSystem(properties=client) as fs,
+        FileSystem(properties=client | {"alluxio.security.login.username": "daemon"}) as other,
+    ):
+        bucket = Bucket(shared, fs)
+        fs.set_attribute(bucket.path("set"), mode=0o755)
+        before = bucket.calls_with_inode()
+        other.write_bytes(bucket.path("set/theirs"), b"data")
+        assert (bucket.calls_with_inode() - before, bucket.content("set/theirs")) == ({}, b"data")
 
 
 def test_a_key_implies_its_folders_and_takes_them_along(bucket):

@@ -44,7 +44,8 @@ def keeps_access(context: ReadContext, found: Lookup, loaded: Acl, mode: int) ->
     gained = loaded.mode & ~mode
     if gained & READ * _NOT_OWNER:
         return False
-    if any(_is_closed(folder) and folder.owner in (loaded.owner, context.user) for folder in found.inodes):
+    unaffected = loaded.owner, context.user, found.inodes[0].owner  # the last one is a superuser
+    if any(_is_closed(folder) and folder.owner in unaffected for folder in found.inodes):
         return True
     may_replace = found.deepest.acl.mode & WRITE * _NOT_OWNER  # whoever may write the folder
     return not (gained & WRITE * _NOT_OWNER & ~may_replace or mode & ~loaded.mode & READ)
