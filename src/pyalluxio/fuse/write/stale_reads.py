@@ -16,13 +16,14 @@ from time import monotonic, time
 
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.shown_status import shown_file
-from pyalluxio.errors import OtherVersionKept
+from pyalluxio.errors import FailedPrecondition, OtherVersionKept
 from pyalluxio.fuse.inodes.nodes import Node
 from pyalluxio.fuse.inodes.tree import Tree
 from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.ufs import fingerprint
 
 REFUSALS_MAX = 10_000
+RACES_MAX = 3
 SLACK_S = 2.0  # the kernel and the mount reuse a status, and the storage has its own clock
 
 
@@ -38,36 +39,54 @@ class StaleReads:
         path = self._tree.path_in(parent, name)
         nodes = (parent.children.get(name), self._tree.nodes.former_at(parent, name))
         read = next((node for node in nodes if node is not None and _was_read(node)), None)
+        named_path = self._tree.nodes.named_path(parent, name)
         try:
-            if read is not None and read.id not in self._refused and await self._has_hidden(read, path):
-                raise OtherVersionKept.at(path)
-            await self._delete(path, self._tree.nodes.named_path(parent, name), read)
+            if read is None or read.id in self._refused or read.is_dirty or not read.attributes.ufs_fingerprint:
+                await self._delete(path, named_path, read)
+            else:
+                await self._delete_unless_hidden(path, named_path, read)
         except OtherVersionKept:
             if read is not None:
                 self._refused[read.id] = None
             raise
 
-    async def _delete(self, path: str, named_path: str, read: Node | None) -> None:
+    async def _delete_unless_hidden(self, path: str, named_path: str, read: Node) -> None:
+        """Delete the very file that was examined, since any lookup may load another one meanwhile."""
+        found = await shown_file(self._tree.fs, path)
+        for races_left in range(RACES_MAX, -1, -1):
+            if found is not None and _was_hidden(read, found):
+                raise OtherVersionKept.at(path)
+            # Other hosts may give a log new versions all the time.
+            file_id = found.file_id if found is not None and races_left else None
+            try:
+                await self._delete(path, named_path, read, file_id)
+                return
+            except FailedPrecondition as error:
+                if isinstance(error, OtherVersionKept) or file_id is None:
+                    raise
+                found = await shown_file(self._tree.fs, path)
+                if found is not None and found.file_id == file_id:
+                    raise
+
+    async def _delete(self, path: str, named_path: str, read: Node | None, file_id: int | None = None) -> None:
         fs = self._tree.fs
         try:
-            await fs.delete(path, part_of=named_path)
+            await fs.delete(path, part_of=named_path, file_id=file_id)
         except OtherVersionKept:
             found = None if read is None else await shown_file(fs, path)
             if read is None or found is None or not _has_content_of(read, found):
                 raise
             await fs.delete(path, part_of=named_path, file_id=found.file_id)
 
-    async def _has_hidden(self, read: Node, path: str) -> bool:
-        """Return whether the file at a path was written while the mount still showed the one that it has read."""
-        if read.is_dirty or not read.attributes.ufs_fingerprint:
-            return False
-        found = await shown_file(self._tree.fs, path)
-        if found is None or not found.loaded_id:
-            return False  # what the cluster's own clients write is never hidden
-        if found.origin_id == read.attributes.version.origin_id or _has_content_of(read, found):
-            return False
-        shown_until_s = time() - (monotonic() - read.known_s) + SLACK_S
-        return found.last_modification_time_ms <= shown_until_s * 1000
+
+def _was_hidden(read: Node, found: FileInfo) -> bool:
+    """Return whether a file was written while the mount still showed the one that it has read."""
+    if not found.loaded_id:
+        return False  # what the cluster's own clients write is never hidden
+    if found.origin_id == read.attributes.version.origin_id or _has_content_of(read, found):
+        return False
+    shown_until_s = time() - (monotonic() - read.known_s) + SLACK_S
+    return found.last_modification_time_ms <= shown_until_s * 1000
 
 
 def _has_content_of(read: Node, found: FileInfo) -> bool:
