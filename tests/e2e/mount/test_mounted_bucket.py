@@ -254,6 +254,12 @@ def test_a_move_out_of_the_mount_keeps_a_newer_version(folder: Folder, is_learne
 
 
 def test_a_rename_takes_three_requests_and_a_deletion_one(folder: Folder) -> None:
+    with FileSystem(properties=folder.client) as fs:
+        for number in range(60):  # after some deletions, each server knows that the service decides their condition
+            path = f"/b/{folder.here.name}/{number}"
+            fs.write_bytes(path, b"x", recursive=True, mode=0o600 if number < 10 else None)  # those are the leader's
+            fs.delete(path)
+    folder = replace(folder, here=folder.here.with_name(uuid4().hex))
     # A new mount: one that has just read uncached files takes the next few lookups for reads, too.
     folder = replace(folder, here=folder.host.mount().here / "b" / folder.here.name)
     for number in range(60):
@@ -263,7 +269,7 @@ def test_a_rename_takes_three_requests_and_a_deletion_one(folder: Folder) -> Non
     path.rename(folder.here / "0")
     assert folder.requests() == ["HEAD", "PUT", "DELETE"]
     subprocess.run(["rm", "-r", folder.here], check=True)
-    assert len(folder.requests()) <= 60 * 1.2
+    assert len(requests := folder.requests()) <= 60 * 1.2, " ".join(requests)
     assert not [key for key in folder.service.keys(folder.bucket) if folder.here.name in key]
 
 

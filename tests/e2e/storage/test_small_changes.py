@@ -166,6 +166,19 @@ def test_a_key_implies_its_folders_and_takes_them_along(bucket):
     assert (bucket.names(), bucket.prefixes("set/"), bucket.stored()) == (["seed"], [], ["set/seed"])
 
 
+def test_a_spool_folder_is_emptied_without_listings(bucket):
+    """Each deletion would ask the bucket whether it has emptied the folder."""
+    for key in KEYS:
+        bucket.service.put(bucket.name, key, b"job")
+    assert len(bucket.names()) == len(KEYS) + 1
+    bucket.requests()
+    for key in KEYS:
+        assert bucket.fs.read_bytes(bucket.path(key)) == b"job"
+        bucket.delete("python", key)
+    assert sum(each.startswith("LIST") for each in bucket.requests()) <= 3
+    assert bucket.names() == ["seed"]
+
+
 def test_a_folder_outlives_its_last_file(bucket):
     bucket.service.put(bucket.name, "only/first", b"data")
     keys = ["only/first", *(f"only/{number}" for number in range(12))]

@@ -486,7 +486,7 @@ def listing_outlives_a_change() -> list[Change]:
 @mutant(OLD_ANSWER, calls=("probe_and_put", "put_and_remove"), run=ChangingCluster)
 def page_outlives_own_change() -> list[Change]:
     """A worker deletes or writes an object, and then answers from the page that it had before."""
-    return [(Pages, "note_change", lambda *_: None)]
+    return [(Pages, "note_change", lambda *_, **__: None)]
 
 
 @mutant(OLD_ANSWER, calls=("remove",), run=ChangingCluster)

@@ -192,6 +192,8 @@ class FileSystemMaster:
         times = LeaderTimes(conf, self.inode_at, on_listed, recalls.send)
         self.freshness = Freshness(conf, times, clock.monotonic_s)
         self.folder_records = FolderRecords(store, pipeline, self.mount_by_id)
+        freshness = self.freshness
+        self.current_names = CurrentNames(self.view, locks, freshness.is_young, freshness.listed_after, self.published)
         self.under_storages = UnderStorages(
             conf,
             self.mount_by_id,
@@ -199,7 +201,7 @@ class FileSystemMaster:
             self.folder_records.of_mount,
             self.published,
             self._known_by,
-            CurrentNames(self.view, locks, self.freshness.is_young, self.freshness.listed_after, self.published),
+            self.current_names,
         )
         self.costly_writes = CostlyWrites()
         self.empty_folders_asked_s: BoundedMap[str, float] = BoundedMap(EMPTY_FOLDERS_MAX)  # see `empty_prefixes`

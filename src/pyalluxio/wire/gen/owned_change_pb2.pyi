@@ -26,7 +26,7 @@ DONE: Outcome
 UNKNOWN: Outcome
 
 class Change(_message.Message):
-    __slots__ = ("path", "number", "isDeletion", "isKey", "mayOverwrite", "mode", "lengthBytes", "digest", "user", "row", "hasLease", "outcome", "mayArriveLate", "mayEndFolder")
+    __slots__ = ("path", "number", "isDeletion", "isKey", "mayOverwrite", "mode", "lengthBytes", "digest", "user", "row", "hasLease", "outcome", "mayArriveLate", "mayEndFolder", "asksForSibling")
     PATH_FIELD_NUMBER: _ClassVar[int]
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     ISDELETION_FIELD_NUMBER: _ClassVar[int]
@@ -41,6 +41,7 @@ class Change(_message.Message):
     OUTCOME_FIELD_NUMBER: _ClassVar[int]
     MAYARRIVELATE_FIELD_NUMBER: _ClassVar[int]
     MAYENDFOLDER_FIELD_NUMBER: _ClassVar[int]
+    ASKSFORSIBLING_FIELD_NUMBER: _ClassVar[int]
     path: str
     number: int
     isDeletion: bool
@@ -55,7 +56,8 @@ class Change(_message.Message):
     outcome: Outcome
     mayArriveLate: bool
     mayEndFolder: bool
-    def __init__(self, path: _Optional[str] = ..., number: _Optional[int] = ..., isDeletion: _Optional[bool] = ..., isKey: _Optional[bool] = ..., mayOverwrite: _Optional[bool] = ..., mode: _Optional[int] = ..., lengthBytes: _Optional[int] = ..., digest: _Optional[str] = ..., user: _Optional[str] = ..., row: _Optional[_Union[RowUse, str]] = ..., hasLease: _Optional[bool] = ..., outcome: _Optional[_Union[Outcome, str]] = ..., mayArriveLate: _Optional[bool] = ..., mayEndFolder: _Optional[bool] = ...) -> None: ...
+    asksForSibling: bool
+    def __init__(self, path: _Optional[str] = ..., number: _Optional[int] = ..., isDeletion: _Optional[bool] = ..., isKey: _Optional[bool] = ..., mayOverwrite: _Optional[bool] = ..., mode: _Optional[int] = ..., lengthBytes: _Optional[int] = ..., digest: _Optional[str] = ..., user: _Optional[str] = ..., row: _Optional[_Union[RowUse, str]] = ..., hasLease: _Optional[bool] = ..., outcome: _Optional[_Union[Outcome, str]] = ..., mayArriveLate: _Optional[bool] = ..., mayEndFolder: _Optional[bool] = ..., asksForSibling: _Optional[bool] = ...) -> None: ...
 
 class ObjectChange(_message.Message):
     __slots__ = ("clusterId", "change", "data", "xattr", "isCached", "crc32c")
@@ -115,6 +117,7 @@ class Verdict(_message.Message):
         NEEDS_PAGE: _ClassVar[Verdict.Kind]
         HEARD: _ClassVar[Verdict.Kind]
         NEEDS_FOLDER: _ClassVar[Verdict.Kind]
+        HAS_SIBLING: _ClassVar[Verdict.Kind]
     DECLINED: Verdict.Kind
     GRANTED: Verdict.Kind
     UNFIT_FOLDER: Verdict.Kind
@@ -122,6 +125,7 @@ class Verdict(_message.Message):
     NEEDS_PAGE: Verdict.Kind
     HEARD: Verdict.Kind
     NEEDS_FOLDER: Verdict.Kind
+    HAS_SIBLING: Verdict.Kind
     KIND_FIELD_NUMBER: _ClassVar[int]
     LISTEDHASH_FIELD_NUMBER: _ClassVar[int]
     kind: Verdict.Kind

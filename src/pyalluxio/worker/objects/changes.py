@@ -93,7 +93,7 @@ class _Change:
         self.wanted.user = users.holder_of(identity)
         self.wanted.lengthBytes = len(message.data)
         self.wanted.digest = str(Digest.of_bytes(message.data)) if message.data else ""
-        for name in ("outcome", "mayArriveLate", "mayEndFolder"):
+        for name in ("outcome", "mayArriveLate", "mayEndFolder", "asksForSibling"):
             self.wanted.ClearField(name)
         self.told = pb.Change()
         self.told.CopyFrom(self.wanted)
@@ -313,15 +313,19 @@ class Changes:
             return
         change.told.outcome = pb.DONE
         self._catalog.supersede(change.path)
-        # Each worker's last deletion asks the bucket afterwards, so one of them finds the folder empty.
+        # Each worker's last deletion looks for other files afterwards, so one of them finds the folder empty.
         siblings = self._catalog.rows(paths.parent(change.path), count_max=1)
         if siblings and self._catalog.is_void(*siblings[0]):
             siblings = self._catalog.rows(paths.parent(change.path), count_max=SIBLINGS_MAX)
-        if all(self._catalog.is_void(*each) for each in siblings):
-            if change.wanted.isKey:
-                change.told.mayEndFolder = True
-            else:
-                await change.ufs.keep_parent(change.ufs_path)
+        if not all(self._catalog.is_void(*each) for each in siblings):
+            return
+        verdict = await self._calls.verdict_on(pb.Change(path=change.path, asksForSibling=True))
+        if verdict is not None and verdict.kind == Verdict.HAS_SIBLING:
+            return
+        if change.wanted.isKey:
+            change.told.mayEndFolder = True
+        else:
+            await change.ufs.keep_parent(change.ufs_path)
 
     async def _cache(self, change: _Change, new_id: BlockId) -> None:
         """Store the block while the request is under way. No reader finds it before it has a row."""
@@ -344,7 +348,7 @@ class Changes:
         is_heard = await self._calls.verdict_on(change.told) is not None
         if outcome != pb.DONE:
             return outcome
-        self._pages.note_change(change.path)
+        self._pages.note_change(change.path, is_deletion=change.wanted.isDeletion)
         if not is_heard:  # the leader's pages still have the old version
             self._catalog.claim(change.path, is_tree=False)
         return outcome if is_heard else pb.UNKNOWN

@@ -22,7 +22,7 @@ class Page:
         rows = map(Version, message.lengths, message.modifiedMs, message.hashes, message.areHashesOpaque)
         self.versions: dict[str, Version] = dict(zip(message.names, rows, strict=True))
         self.folders = frozenset(message.folders)
-        self._others = frozenset(message.others)
+        self._others = set(message.others)
         self.name_count = 1 + len(self.versions) + len(self._others)
 
     def has_slot_of(self, path: str) -> bool:
@@ -43,6 +43,11 @@ class Page:
                 return None
             name = subfolder + slash
         return name if self.after < name <= self.upto else None
+
+    def forget(self, name: str) -> None:
+        """Say nothing about a deleted object, which may have hidden a folder."""
+        if self.versions.pop(name, None) is not None:
+            self._others.add(name)
 
     def lacks(self, name: str) -> bool:
         return name not in self.versions and name not in self._others

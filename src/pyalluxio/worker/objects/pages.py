@@ -11,7 +11,8 @@ Rule 5: under `immutable` the leader lists only for users, since its page would 
         lists by itself, at the same price. It keeps no such page, but only confirms its void rows with it.
 Rule 6: the leader answers for a folder that it has found missing, since a GET there would only repeat its own request.
         So after a miss, the next new folder asks for a page before its first GET.
-Rule 7: this worker's own change of a name ends the pages of its folder, also those that are on their way.
+Rule 7: this worker's own change of a name ends the pages of its folder that are on their way. A write ends the kept
+        ones, too, and a deletion takes its name out of them.
 """
 
 from __future__ import annotations
@@ -144,9 +145,14 @@ class Pages:
             listing.add_done_callback(lambda _: self._listing.pop(directory))
         await shield(listing)
 
-    def note_change(self, path: str) -> None:
+    def note_change(self, path: str, *, is_deletion: bool) -> None:
         """Apply rule 7, once the leader has heard of a change."""
-        self.drop(directory := paths.parent(path))
+        directory = paths.parent(path)
+        if not is_deletion:
+            self.drop(directory)
+        elif (folder := self._folders.get(directory)) is not None:
+            for page in folder.pages:
+                page.forget(paths.name(path))
         self._changed[directory] = self._catalog.leases.next_stamp()
 
     def _add(self, folder: _Folder, page: Page) -> None:

@@ -192,6 +192,7 @@ class SyncTimes:
 
     def removed(self, path: str, now_s: float, *, is_directory: bool) -> None:
         """Record that a file or a whole directory is gone, whatever the pages that were requested so far say."""
+        self.version += 1
         path += "/" * is_directory
         self._removed_s.pop(path, None)
         self._removed_s[path] = self._last_removal_s = self.stamp(now_s)

@@ -113,6 +113,10 @@ class ChangeService:
 
     def _answer(self, verdict: Verdict, change: pb.Change, holder: int, fence: Fence) -> None:
         path = change.path
+        if change.asksForSibling:
+            if self._master.current_names.has_stored_sibling(path):
+                verdict.kind = Verdict.HAS_SIBLING
+            return
         with self._master.view(users.from_text(change.user)) as context:
             verdict.kind = self._judge(verdict, context, change, holder)
         if verdict.kind != Verdict.GRANTED:
@@ -245,7 +249,10 @@ class ChangeService:
         except InvalidPath:
             return None
         now_s = self._master.clock.monotonic_s()
-        metadata.times.changed_by_worker(found.path_of(min(len(found.inodes), len(found.names))), now_s)
+        if change.isDeletion and change.outcome == pb.DONE and len(found.missing) == 1:
+            metadata.times.removed(path, now_s, is_directory=False)  # so `rm -r` goes on with its listing
+        else:
+            metadata.times.changed_by_worker(found.path_of(min(len(found.inodes), len(found.names))), now_s)
         metadata.absences.note_unloaded_in(found.deepest.id)
         if change.outcome == pb.DONE:
             metadata.missed.note_seen(path)
