@@ -179,6 +179,19 @@ def test_a_spool_folder_is_emptied_without_listings(bucket):
     assert bucket.names() == ["seed"]
 
 
+def test_a_key_below_a_file_is_deleted_after_its_overwrite(bucket):
+    """Its worker remembered the version that was read, so the new one counted as another program's."""
+    for key in ("set/a", "set/a/below"):
+        bucket.service.put(bucket.name, key, b"first")
+    assert bucket.s3.get_object(Bucket=bucket.name, Key="set/a/below")["Body"].read() == b"first"
+    assert not bucket.fs.get_status(bucket.path("set/a")).is_directory
+    bucket.s3.put_object(Bucket=bucket.name, Key="set/a/below", Body=b"second")
+    assert bucket.s3.get_object(Bucket=bucket.name, Key="set/a/below")["Body"].read() == b"second"
+    for key in ("set/a", "set/a/below"):
+        bucket.delete("endpoint", key)
+    assert bucket.stored() == ["set/seed"]
+
+
 def test_a_folder_outlives_its_last_file(bucket):
     bucket.service.put(bucket.name, "only/first", b"data")
     keys = ["only/first", *(f"only/{number}" for number in range(12))]

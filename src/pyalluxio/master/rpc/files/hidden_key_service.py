@@ -176,6 +176,11 @@ class HiddenKeyService:
             place = hidden_keys.place_of(context, request.path)
         await self._mark(place)  # a listing may have removed the mark, since it found nothing under it
         await self._note_change(place)
+        if paths.is_plain(place.text):  # what was shown of it before must not make it count as another program's
+            owners = self._metadata.owners()
+            await owners.take_over(place.text)
+            owners.forget_version(place.text)
+            self._metadata.replaced.note_shown(place.text)
         return pb.Done()
 
     # --- steps -----------------------------------------------------------------------------------------------------
