@@ -10,8 +10,10 @@ from __future__ import annotations
 
 import hashlib
 import re
+from collections.abc import Mapping
 
 ETAG = "s3_etag"
+WRITTEN_ETAG = "s3_written_etag"  # the same, if a worker has written the object before it got an inode
 _LIKE_MD5 = re.compile(r"[0-9a-fA-F]{32}")
 
 
@@ -28,3 +30,8 @@ def is_like_s3(etag: bytes) -> bool:
 def made_up(version: str) -> bytes:
     """Return an ETag for the text that tells a version from all others. Its suffix says that it is no MD5."""
     return f"{hashlib.blake2b(version.encode(errors='replace'), digest_size=16).hexdigest()}-1".encode()
+
+
+def is_written_by_worker(xattr: Mapping[str, bytes] | None) -> bool:
+    """Return whether a loaded file is the cluster's own version, which was therefore never hidden from anybody."""
+    return xattr is not None and ETAG in xattr and xattr.get(WRITTEN_ETAG) == xattr[ETAG]

@@ -253,6 +253,18 @@ def test_a_move_out_of_the_mount_keeps_a_newer_version(folder: Folder, is_learne
     assert f"{folder.here.name}/f" not in folder.service.keys(folder.bucket)
 
 
+def test_a_version_that_a_worker_has_written_is_not_another_programs(folder: Folder) -> None:
+    """`rm` failed with EBUSY if the mount had just read the version before."""
+    with FileSystem(properties=folder.client) as fs:
+        fs.create_directory(top := f"/b/{folder.here.name}")
+        for number in range(4):
+            fs.write_bytes(f"{top}/{number}", b"first")
+            assert (folder.here / str(number)).read_bytes() == b"first"
+            fs.write_bytes(f"{top}/{number}", b"second", overwrite=True)
+            (folder.here / str(number)).unlink()
+        assert fs.list_status(top) == []
+
+
 def test_a_rename_takes_three_requests_and_a_deletion_one(folder: Folder) -> None:
     with FileSystem(properties=folder.client) as fs:
         for number in range(60):  # after some deletions, each server knows that the service decides their condition

@@ -18,6 +18,7 @@ def version(file_id, *, is_loaded):
         origin_id=file_id,
         loaded_id=file_id * is_loaded,
         is_directory=False,
+        xattr={},
         ufs_fingerprint=f"TYPE|FILE UFS|s3 OWNER|_ GROUP|_ MODE|448 CONTENT_HASH|{file_id} ",
         last_modification_time_ms=time() * 1000,
     )

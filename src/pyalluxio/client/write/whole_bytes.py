@@ -82,8 +82,8 @@ async def _write_with_inode(fs: Client, path: str, data: memoryview, wanted: dic
         try:
             await write_whole(fs, writer, fill, **wanted)
             return
-        except NotFound:  # at a free path, another writer can replace the incomplete file; the last one wins
-            if not races_left or not await fs.exists(path):
+        except NotFound:  # at a free path, another client can replace or delete the incomplete file
+            if not races_left or not await fs.exists(paths.parent(path)):
                 raise
 
 

@@ -21,6 +21,7 @@ from pyalluxio.fuse.inodes.nodes import Node
 from pyalluxio.fuse.inodes.tree import Tree
 from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.ufs import fingerprint
+from pyalluxio.ufs.stored_etag import is_written_by_worker
 
 REFUSALS_MAX = 10_000
 RACES_MAX = 3
@@ -81,7 +82,7 @@ class StaleReads:
 
 def _was_hidden(read: Node, found: FileInfo) -> bool:
     """Return whether a file was written while the mount still showed the one that it has read."""
-    if not found.loaded_id:
+    if not found.loaded_id or is_written_by_worker(found.xattr):
         return False  # what the cluster's own clients write is never hidden
     if found.origin_id == read.attributes.version.origin_id or _has_content_of(read, found):
         return False

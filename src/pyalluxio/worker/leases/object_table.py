@@ -42,7 +42,8 @@ class Row(Struct, array_like=True, gc=False):
     confirmed_s  when the bucket was asked, by `ObjectsHead.shift_s` later than on the host's clock
     is_listed    that was a listing of the leader, which goes on as long as it hears of uses
     is_unopened  only lookups and guesses have asked for it; see `master/namespace/sync/missed_files.py`
-    is_time_own  this worker has written it, and has not seen which time the bucket's clock gave it
+    is_written   by this worker
+    is_time_own  that has not yet seen which time the bucket's clock has given it
     """
 
     block_id: BlockId
@@ -59,6 +60,7 @@ class Row(Struct, array_like=True, gc=False):
     confirmed_s: float = -math.inf
     is_listed: bool = False
     is_unopened: bool = False
+    is_written: bool = False
     is_time_own: bool = False
 
 

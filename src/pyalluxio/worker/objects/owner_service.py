@@ -13,6 +13,7 @@ from pyalluxio import path as paths
 from pyalluxio.errors import AlluxioError, FailedPrecondition, InvalidArgument
 from pyalluxio.ids import file_id_of_block
 from pyalluxio.ufs.key_order import END
+from pyalluxio.ufs.stored_etag import WRITTEN_ETAG, etag_of
 from pyalluxio.wire.gen import lease_pb2 as pb
 from pyalluxio.wire.leases import PATH_BYTES_MAX
 from pyalluxio.wire.server.handlers import Call
@@ -112,6 +113,8 @@ class OwnerService:
         owned.accessedMs = row.accessed_ms
         owned.isUnopened = row.is_unopened
         version.xattr.update(row.xattr or {})
+        if row.is_written:
+            version.xattr[WRITTEN_ETAG] = etag_of(row.content_hash, is_opaque=row.is_hash_opaque)
         owned.permissions.CopyFrom(catalog.form_of(row).permissions)
         owned.mountPointId = catalog.form_of(row).mount_point_id
         age_s = (catalog.now_s() - row.confirmed_s) / CLOCK_RATE_MIN

@@ -133,7 +133,8 @@ def record_written(catalog: Catalog, lease: FolderLease, path: str, version: Ver
     now_ms = int(time.time() * 1000)
     found = version.length, version.modified_ms, version.content_hash, version.is_hash_opaque
     xattr = None if version.xattr is None else dated(version.xattr, version.modified_ms, now_ms)
-    row = Row(new_id, *found, xattr, now_ms, now_ms, stable_id, b"", confirmed_s=catalog.now_s(), is_time_own=True)
+    row = Row(new_id, *found, xattr, now_ms, now_ms, stable_id, b"", confirmed_s=catalog.now_s())
+    row.is_written = row.is_time_own = True
     catalog.put(path, row, lease.form)
     return row
 

@@ -39,6 +39,7 @@ from pyalluxio.master.state.loaded import has_forgotten
 from pyalluxio.master.state.tx import LOADED
 from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.ufs import fingerprint
+from pyalluxio.ufs.stored_etag import is_written_by_worker
 
 log = logging.getLogger(__name__)
 
@@ -166,7 +167,7 @@ class Shown:
 
     def compare(self, context: ReadContext, path: str, inode: Inode) -> None:
         """Examine a path after the comparison."""
-        if inode.is_directory or context.tx.get(LOADED, inode.id) is None:
+        if inode.is_directory or context.tx.get(LOADED, inode.id) is None or is_written_by_worker(inode.xattr):
             return
         if self._metadata.is_missed(path, inode):
             self.missed.append(path)
