@@ -37,7 +37,10 @@ class Scripted(Cluster):
             self.when_stored = None
 
     async def write(self, client: Client, write_type: str, path: str = PATH, **options: Any) -> bytes:
+        """Write a file that gets an inode; `changed.py` has the others."""
         data = self.new_version(1000)
+        if write_type in STORED_TYPES:
+            options["weak"] = True  # which has no other effect on these
         with client.making(self.history.begin(path, write_type, Content(data, write_type in STORED_TYPES))):
             await client.fs.write_bytes(
                 path, data, write_type=write_type, recursive=True, **{"overwrite": True} | options
