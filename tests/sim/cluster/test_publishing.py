@@ -111,9 +111,9 @@ async def fail_over(cluster: Scripted, pause_s: float = 30.0) -> None:
 
 
 async def a_lost_reservation_is_no_error(cluster: Scripted, admin: Client) -> None:
-    for _ in ("new", "replaced"):
+    for overwrite in (None, True):
         with changed(before(SmallWrite, "finish", lambda: fail_over(cluster))):
-            data = await cluster.write(admin, "CACHE_THROUGH")
+            data = await cluster.write(admin, "CACHE_THROUGH", overwrite=overwrite)
         assert cluster.bucket.content(KEY) == await admin.fs.read_bytes(PATH) == data
 
 
@@ -803,7 +803,7 @@ def test_a_small_file_with_an_inode_is_written_through_with_five_calls() -> None
         cluster.sockets.on_send = lambda kind, call: calls.add(call)
         for overwrite in (False, True):
             calls.clear()
-            await cluster.write(admin, "CACHE_THROUGH", overwrite=overwrite, mode=0o600)
+            await cluster.write(admin, "CACHE_THROUGH", overwrite=overwrite)
             names = Counter(call.name for call in calls if call.name not in set(PERIODIC) - {"getServiceVersion"})
             assert names == Counter(["CreateFile", "PutFile", "GetUfsInfo", "CommitBlock", "CompleteFile"])
             assert (await admin.fs.get_status(PATH)).in_alluxio_percentage == 100

@@ -1,7 +1,7 @@
 """Has the worker of a path write or delete a small object, which then needs no inode and no commit.
 
-That takes one call (`worker/objects/changes.py`). The worker declines whatever is not plain, and after a failure nobody
-may know the outcome. In both cases the caller goes on by the leader's route, as for any other file.
+That takes one call (`worker/objects/changes.py`). The worker declines whatever is not plain, and after a failure the
+outcome may be unknown. In both cases the caller goes on by the leader's route, as for any other file.
 """
 
 from __future__ import annotations
