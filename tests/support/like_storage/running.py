@@ -228,7 +228,7 @@ class _Run:
         return self._unseen | {name for name, data in read.items() if self._contents.get(name, {}).get("bytes") != data}
 
     def _note_success(self, step: Step) -> None:
-        if (step.by, step.call) == ("mount", "read"):
+        if step.by == "mount" and step.call in ("read", "link"):  # a link is a copy, for which the mount reads
             self._read_by_mount[step.name] = self._contents.get(step.name, {}).get("bytes")
         if step.call == "begin":
             self._uploads.add(step.number)
