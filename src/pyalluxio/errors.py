@@ -269,6 +269,8 @@ class FileAlreadyCompleted(AlreadyExists):
 class FileReplaced(Aborted):
     """A compare-and-swap has failed: the path has another file than the caller expects, or none."""
 
+    MARKS = ("another client has replaced, renamed or deleted it. Nothing was changed.",)
+
     @classmethod
     def at(cls, path: str, file_id: int) -> FileReplaced:
         return cls(
@@ -692,6 +694,7 @@ _MARKED = (
     DownloadDamaged,
     NewestVersionAway,
     OtherVersionKept,
+    FileReplaced,
     NothingStored,
     PathTooLong,
     PublishedElsewhere,

@@ -63,6 +63,12 @@ def test_programs_that_few_seeds_have(cache: site.Site) -> None:
     create = append._replace(call="create", number=1)
     odd = "back\\slash"
     stat_of_odd, rewritten_odd = Step("endpoint", "stat", odd), Step(OTHER, "write", odd, size=9, number=1)
+    two_names = [
+        Step(OTHER, "write", "a", size=9),
+        Step(OTHER, "link", "a", "b", number=1),
+        Step("python", "write", "a", size=30, number=2),
+        Step("endpoint", "copy", "a", "b", number=3),
+    ]
     programs = [
         Program("bucket", [written, append, tagged, append._replace(number=3)]),
         Program("bucket", [Step(OTHER, "write", "a", options=("tags",)), edit, tagged, edit._replace(number=3)]),
@@ -80,6 +86,8 @@ def test_programs_that_few_seeds_have(cache: site.Site) -> None:
         ),
         Program("folder", [Step(OTHER, "write", odd, size=9), stat_of_odd, rewritten_odd, stat_of_odd]),
         Program("folder", [*linked, Step("mount", "rename", "link", "a", number=2)]),
+        Program("bucket", [written, Step("cache_s3", "rename", "a", "b", number=1, event="replaced")]),
+        Program("folder", [*two_names, Step("endpoint", "write", "a", size=5, number=4, options=("if_match",))]),
     ]
     assert [str(each) for result in running.run_all(cache, programs) for each in result.findings] == []
 

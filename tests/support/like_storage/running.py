@@ -203,7 +203,8 @@ class _Run:
                 self._note_success(step)
         self._contents, expected_contents = self._twins.contents()
         linked = with_other_names(situation.contents) | with_other_names(self._contents)
-        if any(situation.contents.get(name) != self._contents.get(name) for name in linked):
+        is_rewritten = step.call == "copy" and not has_failed and step.other in linked  # perhaps with the same bytes
+        if is_rewritten or any(situation.contents.get(name) != self._contents.get(name) for name in linked):
             self._note_unseen(linked)  # a file's other names show a change within the maximum age
         if situation.contents.get(step.name) != self._contents.get(step.name):
             if step.name not in self._contents and any(name.startswith(f"{step.name}/") for name in self._contents):

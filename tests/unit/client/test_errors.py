@@ -66,6 +66,7 @@ def test_errors_pass_between_processes(kind: type[AlluxioError]) -> None:
         (errors.NotFound, 'Path "/Nothing was stored." does not exist.'),
         (errors.PublishedElsewhere, '"/f" is being stored by another worker. If that one has failed, write it again.'),
         (errors.NotFound, 'Path "/is being stored by another worker" does not exist.'),
+        (errors.FileReplaced, str(errors.FileReplaced.at("/f", 7))),
         (errors.UnlistedBlock, "Block 1 does not belong to its file: ask the master for a new block first."),
         (errors.TooManyOpenFiles, "Block file /b: this worker has too many open files; raise `ulimit -n`."),
         (errors.TooManyOpenFiles, "java.io.FileNotFoundException: /b (Too many open files)"),

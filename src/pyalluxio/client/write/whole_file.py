@@ -51,7 +51,7 @@ async def write_whole(
     doubts: list[AlluxioError] = []
     try:
         await _write_until_done(fs, file, fill, wanted, doubts)
-    except (AlreadyExists, Aborted):  # the master's FileReplaced arrives as Aborted
+    except (AlreadyExists, Aborted):
         if doubts:
             raise MayHaveWon(f"{file.status.path} may or may not have been stored: {doubts[0]}") from doubts[0]
         raise

@@ -41,7 +41,7 @@ from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.storage.storage_findings import Wanted, found_status
 from pyalluxio.master.namespace.sync.key_lookups import Bucket
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata
-from pyalluxio.master.ops import load_metadata
+from pyalluxio.master.ops import load_metadata, older_version
 from pyalluxio.master.ops.context import Chunks, OpContext
 from pyalluxio.master.ops.load_metadata import FoundStatus
 from pyalluxio.master.ops.step_budget import StepBudget
@@ -49,7 +49,7 @@ from pyalluxio.master.ops.sync_tree import Area
 from pyalluxio.master.state import tree_marks
 from pyalluxio.master.state.inode_tree import inode_at, lookup
 from pyalluxio.runtime.bounded_map import BoundedMap
-from pyalluxio.ufs import UfsStatus
+from pyalluxio.ufs import UfsStatus, fingerprint
 from pyalluxio.ufs.interface import PAGE_ENTRIES
 from pyalluxio.ufs.objects.objects import Permissions
 from pyalluxio.wire.gen import lease_pb2 as pb
@@ -140,6 +140,12 @@ class OwnedObjects:
 
     def forget_version(self, path: str) -> None:
         self._void.pop(path, None)
+
+    def forget_older_version(self, path: str) -> None:
+        if path in self._void and (inode := self._master.inode_at(path)) is not None:
+            recorded = fingerprint.written_hash(self._void[path][0].version.contentHash)
+            if recorded != older_version.hash_in(inode.ufs_fingerprint):
+                self.forget_version(path)
 
     def void_below(self, folder: str) -> list[str]:
         is_removed = self._metadata.times.is_removed

@@ -82,6 +82,9 @@ class Owners(Protocol):
     def forget_version(self, path: str) -> None:
         """Drop the record of an object that was handed over without getting an inode: its worker has changed it."""
 
+    def forget_older_version(self, path: str) -> None:
+        """Drop such a record if the path's inode has another version."""
+
     async def has_any_in(self, folder: str) -> bool:
         """Return whether a worker has an object below a folder."""
 

@@ -85,6 +85,11 @@ class Metadata:
         self.revalidation = Revalidation(master, trees, self.path_sync.check_path, owners)
         self.stale = StaleMarks(master)
 
+    def note_read(self, path: str) -> None:
+        """Let a deletion remove the version of an inode, which a program has opened."""
+        self.missed.note_seen(path)
+        self.owners().forget_older_version(path)
+
     def reset(self) -> None:
         """Forget all findings at the begin of a term, since other masters may have led meanwhile.
 

@@ -165,7 +165,7 @@ class Openings:
             opening.status.sameUptoMs = same_upto_ms(inode)
         self._answer(opening.status, context, found)
         if is_opened_by_program(question.flags):
-            self._metadata.missed.note_seen(path)
+            self._metadata.note_read(path)
         opening.isOwner = is_owner
         if question.flags & (OPENS | KEEPS_ACCESS_TIME) == OPENS:
             self._master.access_times.note(inode.id, inode.last_accessed_ms, context.now_ms)

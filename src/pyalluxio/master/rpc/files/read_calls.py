@@ -162,8 +162,8 @@ class ReadCalls:
             else:
                 ages = young
             data: bytes = get_status.run(context, path, opens=opens)
-        if self._metadata.missed.has_any and _is_for_program(options, opens=opens):
-            self._metadata.missed.note_seen(path)
+        if _is_for_program(options, opens=opens):
+            self._metadata.note_read(path)
         if self._metadata.replaced and (opens or _shows_version(options)):
             self._metadata.replaced.note_shown(path)
         if ages.may_reuse:
