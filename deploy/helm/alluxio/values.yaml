@@ -135,6 +135,7 @@ proxy:
   keysSecret: ""
   properties: {}
   resources:
+    # Up to four processes fit. With a higher limit it runs one for each 2Gi, on up to half of the cores.
     requests: {cpu: 250m, memory: 512Mi}
     limits: {memory: 2Gi}
   ports: {web: 39999}

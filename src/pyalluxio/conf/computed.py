@@ -38,6 +38,15 @@ def worker_processes(cpus: int, memory_bytes: int) -> int:
     return min(cpus, max(4, memory_bytes // (4 * _GB)), 16)
 
 
+def affordable_processes(cpus: int, memory_bytes: int) -> int:
+    """Return how many processes a server may run beside a job: on half of the cores, and one for each 2 GB."""
+    return max(1, min(cpus // 2, memory_bytes // (2 * _GB), 64))
+
+
+def _proxy_processes(_: Reader, machine: Machine) -> str:
+    return str(max(min(machine.cpus, 4), affordable_processes(machine.cpus, machine.memory_bytes)))
+
+
 def _threads(
     floor: int, numerator: int = 1, denominator: int = 1, ceiling: int = 1 << 30
 ) -> Callable[[Reader, Machine], str]:
@@ -60,7 +69,7 @@ COMPUTED: dict[str, Callable[[Reader, Machine], str]] = {
     "alluxio.worker.network.netty.worker.threads": _threads(4, 2),
     "alluxio.worker.ramdisk.size": _memory_size,
     "alluxio.worker.rpc.executor.fjp.parallelism": _threads(8, 2),
-    "alluxio.proxy.processes": _threads(1, ceiling=4),
+    "alluxio.proxy.processes": _proxy_processes,
     "alluxio.worker.serving.processes": lambda _, machine: str(worker_processes(machine.cpus, machine.memory_bytes)),
     "alluxio.worker.tieredstore.level0.dirs.path": _memory_folder,
 }

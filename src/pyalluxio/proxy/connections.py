@@ -26,6 +26,7 @@ from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.refused import RefusedConnection
 from pyalluxio.proxy.s3 import documents
 from pyalluxio.proxy.slow_readers import PatientProtocol
+from pyalluxio.proxy.spreading import Inbox
 from pyalluxio.wire.auth.tls import Tls, server_context
 from pyalluxio.wire.server import open_files
 from pyalluxio.wire.server.listener import Listener, Slot
@@ -47,25 +48,42 @@ class Server:
     """The server of one of the proxy's processes. It serves on the running event loop until `close`."""
 
     def __init__(
-        self, answer: Callable[[Exchange], Awaitable[None]], listening: socket.socket, tls: Tls | None
+        self,
+        answer: Callable[[Exchange], Awaitable[None]],
+        listening: socket.socket,
+        tls: Tls | None,
+        inbox: Inbox | None = None,
     ) -> None:
+        """inbox  brings the connections, if another process accepts them"""
         self.answer = answer
         self.connections: dict[_Connection, asyncio.Task[None]] = {}
         self.is_stopping = False
-        self.segments = SmallSegments(listening)
+        self.segments = SmallSegments(listening) if inbox is None else inbox.segments
+        self._listening, self._inbox = listening, inbox
         self._listener = Listener(
-            [listening],
+            [listening] if inbox is None else [],
             partial(_Connection, self),
             connections_max=min(CONNECTIONS_MAX + EXTRA_CONNECTIONS, open_files.share(DESCRIPTORS_SHARE)),
             idle_s=IDLE_S,
             tls=None if tls is None else server_context(tls),
             refusing=_refused,
         )
+        if inbox is not None:
+            self.segments.lift_when_due()
+            asyncio.get_running_loop().add_reader(inbox.end.fileno(), self._take_connections, inbox)
+
+    def _take_connections(self, inbox: Inbox) -> None:
+        for connection in inbox.connections():
+            self._listener.admit(connection)
 
     async def close(self) -> None:
         """Stop serving; requests in progress get STOP_GRACE_S more."""
         self.is_stopping = True
         self._listener.close()
+        if self._inbox is not None:
+            asyncio.get_running_loop().remove_reader(self._inbox.end.fileno())
+            self._inbox.end.close()
+            self._listening.close()
         for connection in self.connections:
             connection.close_after_response()
         if self.connections:

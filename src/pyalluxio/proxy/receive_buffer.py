@@ -8,8 +8,10 @@ the packets and the window that the receiver allows. So the proxy allows small o
 from __future__ import annotations
 
 import asyncio
+import mmap
 import socket
 import struct
+import time
 from contextlib import suppress
 from functools import cache
 from typing import Any
@@ -25,22 +27,29 @@ _TCP_INFO = struct.Struct("=148xI")  # tcpi_min_rtt
 
 
 class SmallSegments:
-    """Gives new connections small segments while slow uploads are likely. They would make every hit cost more."""
+    """Gives new connections small segments while slow uploads are likely. They would make every hit cost more.
+
+    Forks share it, like the port: the next part of an upload may arrive at any of them.
+    """
 
     def __init__(self, listening: socket.socket) -> None:
         self._listening = listening
+        self._until_s = memoryview(mmap.mmap(-1, 8)).cast("d")
         self._end: asyncio.TimerHandle | None = None
 
     def renew(self) -> None:
+        self._until_s[0] = time.monotonic() + SMALL_SEGMENTS_S
+        self._limit(SEGMENT_BYTES_MAX)
         if self._end is None:
-            self._limit(SEGMENT_BYTES_MAX)
-        else:
-            self._end.cancel()
-        self._end = asyncio.get_running_loop().call_later(SMALL_SEGMENTS_S, self._lift)
+            self.lift_when_due()
 
-    def _lift(self) -> None:
-        self._end = None
-        self._limit(0)
+    def lift_when_due(self) -> None:
+        """End the limit when no process has renewed it for a while. A new process does that for a crashed one."""
+        if (left_s := self._until_s[0] - time.monotonic()) > 0:
+            self._end = asyncio.get_running_loop().call_later(left_s, self.lift_when_due)
+        else:
+            self._end = None
+            self._limit(0)
 
     def _limit(self, segment_bytes: int) -> None:
         with suppress(OSError):

@@ -10,10 +10,12 @@ import socket
 import urllib.parse
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
+import psutil
 import pytest
 from botocore.auth import S3SigV4QueryAuth
 from botocore.awsrequest import AWSRequest
@@ -531,6 +533,23 @@ def test_all_addresses_include_ipv6(servers: Cluster, tmp_path: Path) -> None:
         with socket.create_connection(("::1", endpoint.port), 10) as connection:
             connection.sendall(b"GET /health/live HTTP/1.1\r\nHost: [::1]\r\n\r\n")
             assert connection.makefile("rb").readline().split()[1] == b"200"
+
+
+def test_connections_are_spread_evenly(servers: Cluster, tmp_path: Path) -> None:
+    """A job keeps its connections. By a hash, the busiest process would get several times its share."""
+    with (
+        proxy.running(tmp_path, servers.client, properties={"alluxio.proxy.processes": "6"}) as endpoint,
+        ExitStack() as on_exit,
+    ):
+        for _ in range(18):
+            connection = on_exit.enter_context(socket.create_connection((HOST, endpoint.port), 60))
+            connection.sendall(b"GET /health/live HTTP/1.1\r\nHost: localhost\r\n\r\n")
+            assert connection.recv(4096).split()[1] == b"200"
+        counts = [
+            sum(each.status == "ESTABLISHED" and each.laddr.port == endpoint.port for each in child.net_connections())
+            for child in psutil.Process(endpoint.process.pid).children()
+        ]
+        assert counts == [3] * 6
 
 
 def test_without_keys_only_local_programs_are_served(servers: Cluster, tmp_path: Path) -> None:

@@ -14,8 +14,10 @@ from pyalluxio import conf
 from pyalluxio.cli.fs.mount import properties_of
 from pyalluxio.conf import up_cluster
 from pyalluxio.conf.addresses import master_rpc_addresses
+from pyalluxio.conf.computed import COMPUTED
 from pyalluxio.errors import AlluxioError, ConfigurationError
 from pyalluxio.fuse.kernel import device
+from pyalluxio.processes import local_cluster
 from pyalluxio.processes.up import environment, settings, sizes, storage, write_types
 from pyalluxio.processes.up.host_cache import HostCache
 from pyalluxio.processes.up.sizes import GB, MB, Room
@@ -290,8 +292,32 @@ def test_sizes() -> None:
     for room, wanted in ((Room(1, GB, 100 * MB, False), None), (Room(1, GB, 9 * GB, True), 2 * GB)):
         with pytest.raises(AlluxioError, match="has room for"):
             sizes.cache_bytes(room, wanted, "/d")
-    processes = [sizes.properties(Room(64, memory, GB, False))["alluxio.proxy.processes"] for memory in (GB, 99 * GB)]
-    assert processes == ["1", "4"]
+
+
+@pytest.mark.parametrize(
+    ("cpus", "memory_gb", "of_up", "by_hand"),
+    [(2, 8, 1, 2), (8, 64, 4, 4), (64, 1, 1, 4), (64, 2, 1, 4), (64, 16, 8, 8), (64, 512, 32, 32), (200, 2048, 64, 64)],
+)
+def test_the_endpoint_follows_the_host(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, cpus: int, memory_gb: int, of_up: int, by_hand: int
+) -> None:
+    """Four processes are the ceiling of a large host, and more would crowd a small one, or a small container."""
+    machine = conf.Machine(cpus=cpus, memory_bytes=memory_gb * GB)
+    assert COMPUTED[sizes.PROXY_PROCESSES](conf.Configuration(), machine) == str(by_hand)
+    monkeypatch.setattr(conf, "Machine", lambda: machine)
+    cache = HostCache(tmp_path, print, cluster=local_cluster.make(tmp_path, 1, 1, {}, print))
+    assert cache.processes()[-1].overrides[sizes.PROXY_PROCESSES] == str(of_up)
+    cache.existing.overrides[sizes.PROXY_PROCESSES] = "3"
+    assert cache.processes()[-1].overrides[sizes.PROXY_PROCESSES] == "3"
+
+
+def test_the_cap_of_an_earlier_version_is_not_a_choice(tmp_path: Path) -> None:
+    """An upgraded cache would keep four processes on any host. A user who asks for four now keeps them."""
+    local_cluster.make(tmp_path, 1, 1, {sizes.PROXY_PROCESSES: "4"}, print).write()
+    HostCache(tmp_path, print).save()
+    assert not HostCache.at(tmp_path, print).has_old_cap
+    HostCache(tmp_path, print, has_old_cap=True).save()  # as 0.6 writes it
+    assert HostCache.at(tmp_path, print).has_old_cap
 
 
 def test_the_example_is_a_table_that_a_first_try_can_wait_for() -> None:

@@ -1,8 +1,7 @@
-"""The proxy process. With several serving processes, this one only starts them, and replaces those that end.
+"""The proxy process. With several serving processes, this one starts them, gives them connections, and replaces them.
 
-Each has a listener of its own on the same port, and the kernel spreads connections among them. This process keeps all
-listeners open, so the connections of a process that has crashed wait for its successor. The serving processes are
-forks, which is safe because this one has no thread and no connection; they share the memory of the imported modules.
+The serving processes are forks, which is safe because this one has no thread and no connection to the cluster. They
+share the memory of the imported modules.
 """
 
 from __future__ import annotations
@@ -11,10 +10,10 @@ import ctypes
 import logging
 import os
 import secrets
+import select
 import signal
 import socket
 import time
-from collections.abc import Sequence
 from pathlib import Path
 from typing import NoReturn
 
@@ -31,15 +30,21 @@ from pyalluxio.processes.proxy.proxy_service import Place, Plan
 from pyalluxio.processes.proxy_address import BIND_HOST, PORT
 from pyalluxio.proxy.access_keys import KEYS_FILE
 from pyalluxio.proxy.connections import STOP_GRACE_S
+from pyalluxio.proxy.spreading import Spreader
 from pyalluxio.wire.server.http2.listening import listening_socket
+from pyalluxio.wire.server.listener import PAUSE_S
 
 log = logging.getLogger(__name__)
 
 BACKLOG = 1024
-# Serving processes that end more often than this end the proxy, so that its service manager notices.
+# Serving processes that end more often than this, and than twice each, end the proxy, so that its service manager
+# notices.
 ENDS_MAX, ENDS_WITHIN_S = 10, 60.0
 END_WITHIN_S = STOP_GRACE_S + 30.0
+ROTATE_EVERY_S = 10.0
+SIGNALS_EVERY_MS = 200  # they stay blocked, so that no fork inherits a handler, and `poll` does not see them
 _STOPS = {signal.SIGTERM, signal.SIGINT}
+_SIGNALS = {*_STOPS, signal.SIGCHLD}
 _PR_SET_PDEATHSIG = 1
 
 
@@ -48,33 +53,33 @@ def run(conf: Configuration) -> int:
     plan = Plan.of(conf)
     host = proxy_address.bind_host(conf)
     _require_unreserved(conf)
-    listeners = _listen(host, conf.integer(PORT), plan.process_count)
-    name, now_ms = secrets.token_hex(8), time.time_ns() // 1_000_000
-    places = [Place(number, listener, name, now_ms) for number, listener in enumerate(listeners)]
-    port = listeners[0].getsockname()[1]
+    listener = _listen(host, conf.integer(PORT))
+    first = Place(0, listener, secrets.token_hex(8), time.time_ns() // 1_000_000)
+    port = listener.getsockname()[1]
     keep_freed_memory()
 
     def announce() -> None:
         who = "all local users" if plan.keys is None else f"{len(plan.keys)} access keys"
         who = "its own user" if conf.boolean(proxy_address.PERSONAL) else who
         who = "verified users" if plan.is_secure else who
-        log.info("The proxy serves %s on %s:%d, with %d processes", who, host, port, len(places))
+        log.info("The proxy serves %s on %s:%d, with %d processes", who, host, port, plan.process_count)
         if plan.keys is None and conf.is_set_by_user(BIND_HOST) and conf.text(BIND_HOST) != host:
             log.warning("%s is ignored until %s is set: requests are not checked without keys", BIND_HOST, KEYS_FILE)
         address = f"{installation.address_of('proxy', conf).rpartition(':')[0]}:{port}"
         ready.announce(rpc=address, web=address)
 
-    if len(places) == 1:
-        uvloop.run(giving_back(proxy_service.serve(plan, places[0], announce)))
+    if plan.process_count == 1:
+        uvloop.run(giving_back(proxy_service.serve(plan, first, announce)))
     else:
-        signal.pthread_sigmask(signal.SIG_BLOCK, {*_STOPS, signal.SIGCHLD})
-        running = {_fork(plan, place, places): place for place in places}
+        signal.pthread_sigmask(signal.SIG_BLOCK, _SIGNALS)
+        spreader = Spreader(listener, plan.process_count)
+        places = [first._replace(number=number, inbox=inbox) for number, inbox in enumerate(spreader.inboxes)]
+        running = {_fork(plan, place, spreader): place for place in places}
         try:
             announce()
-            _keep_running(plan, places, running)
+            _keep_running(plan, spreader, running)
         finally:
-            for listener in listeners:
-                listener.close()
+            spreader.close()
             _stop(set(running))
     log.info("The proxy has stopped")
     return 0
@@ -96,36 +101,29 @@ def _require_unreserved(conf: Configuration) -> None:
         )
 
 
-def _listen(host: str, port: int, count: int) -> list[socket.socket]:
-    listeners: list[socket.socket] = []
+def _listen(host: str, port: int) -> socket.socket:
     try:
-        # A shared port would also be shared with a second proxy that was started by mistake.
         if port and not proc.is_free(host, port):
             raise ConfigurationError(
                 f"Port {port} ({PORT}) is in use by {proc.holder_of(port)}: stop that process, or set {PORT} to a "
                 "free port."
             )
-        for _ in range(count):
-            listeners.append(listening_socket(host, port, BACKLOG, shares_port=count > 1))
-            port = listeners[0].getsockname()[1]
+        return listening_socket(host, port, BACKLOG)
     except OSError as error:
         raise ConfigurationError(f"Cannot listen on {host}:{port}: {error.strerror}. Check {BIND_HOST}.") from error
-    return listeners
 
 
-def _fork(plan: Plan, place: Place, places: Sequence[Place]) -> int:
+def _fork(plan: Plan, place: Place, spreader: Spreader) -> int:
     parent = os.getpid()
-    return os.fork() or _serve(plan, place, places, parent)
+    return os.fork() or _serve(plan, place, spreader, parent)
 
 
-def _serve(plan: Plan, place: Place, places: Sequence[Place], parent: int) -> NoReturn:
+def _serve(plan: Plan, place: Place, spreader: Spreader, parent: int) -> NoReturn:
     code = 1
     try:
         ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, int(signal.SIGKILL), 0, 0, 0)
         if os.getppid() == parent:
-            for other in places:
-                if other is not place:
-                    other.listener.close()
+            spreader.close(kept=place.inbox)
             logs.share_file()
             server = proxy_service.serve(plan, place, lambda: signal.pthread_sigmask(signal.SIG_SETMASK, ()))
             uvloop.run(giving_back(server))
@@ -136,19 +134,33 @@ def _serve(plan: Plan, place: Place, places: Sequence[Place], parent: int) -> No
         os._exit(code)
 
 
-def _keep_running(plan: Plan, places: Sequence[Place], running: dict[int, Place]) -> None:
+def _spread_until_signal(spreader: Spreader) -> int | None:
+    """Pass connections on until a signal arrives, and return that; None after `ROTATE_EVERY_S`."""
+    port = select.poll()
+    port.register(spreader.listening, select.POLLIN)
+    until_s = time.monotonic() + ROTATE_EVERY_S
+    while time.monotonic() < until_s:
+        is_stuck = not spreader.spread()
+        if (found := signal.sigtimedwait(_SIGNALS, PAUSE_S if is_stuck else 0)) is not None:
+            return found.si_signo
+        if not is_stuck:
+            port.poll(SIGNALS_EVERY_MS)
+    return None
+
+
+def _keep_running(plan: Plan, spreader: Spreader, running: dict[int, Place]) -> None:
     """Replace serving processes until this one is to stop. Raises Unavailable: they end too often."""
     ends_s: list[float] = []
-    while (found := signal.sigtimedwait({*_STOPS, signal.SIGCHLD}, 10.0)) is None or found.si_signo not in _STOPS:
+    while _spread_until_signal(spreader) not in _STOPS:
         logs.rotate_shared_file()
         for pid, code in _ended():
             if (place := running.pop(pid, None)) is None:
                 continue  # an orphan, if this is the first process of a container
             ends_s = [*(at_s for at_s in ends_s if at_s > time.monotonic() - ENDS_WITHIN_S), time.monotonic()]
-            if len(ends_s) > ENDS_MAX:
+            if len(ends_s) > max(ENDS_MAX, 2 * plan.process_count):
                 raise Unavailable(f"Serving processes ended {len(ends_s)} times within a minute: see the log for why.")
             log.warning("Serving process %d ended with %d, and is replaced", pid, code)
-            running[_fork(plan, place, places)] = place
+            running[_fork(plan, place, spreader)] = place
 
 
 def _stop(pids: set[int]) -> None:

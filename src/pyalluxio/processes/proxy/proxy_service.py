@@ -29,6 +29,7 @@ from pyalluxio.proxy.rest.calls import FileCalls
 from pyalluxio.proxy.rest.streams import PROCESSES_MAX, Streams
 from pyalluxio.proxy.s3 import hosts
 from pyalluxio.proxy.s3.settings import Settings
+from pyalluxio.proxy.spreading import Inbox
 from pyalluxio.proxy.users import Users
 from pyalluxio.wire.auth.tls import ENABLED, SECURE, Tls
 from pyalluxio.wire.auth.verifier import check_interval_s
@@ -83,12 +84,16 @@ class Plan(NamedTuple):
 
 
 class Place(NamedTuple):
-    """One process among those of a proxy; `proxy_name` is random, and the same for all of them."""
+    """One process among those of a proxy; `proxy_name` is random, and the same for all of them.
+
+    inbox  None if it is the only one, which accepts its connections itself
+    """
 
     number: int
     listener: socket.socket
     proxy_name: str
     started_ms: int
+    inbox: Inbox | None = None
 
 
 async def serve(plan: Plan, place: Place, on_serving: Callable[[], object]) -> None:
@@ -141,7 +146,7 @@ async def serve_until(stop: asyncio.Event, plan: Plan, place: Place, on_serving:
             on_exit.callback(asyncio.create_task(upkeep.run(conf), name="upkeep").cancel)
         elif place.number == 0:
             on_exit.callback(asyncio.create_task(_send_heartbeats(conf, users, place), name="heartbeats").cancel)
-        on_exit.push_async_callback(connections.Server(application.answer, place.listener, plan.tls).close)
+        on_exit.push_async_callback(connections.Server(application.answer, place.listener, plan.tls, place.inbox).close)
         on_serving()
         await stop.wait()
 

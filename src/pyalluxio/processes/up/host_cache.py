@@ -34,6 +34,7 @@ from pyalluxio import path as paths
 from pyalluxio.concurrency.shielding import wait_for
 from pyalluxio.conf import up_cluster
 from pyalluxio.conf.addresses import master_rpc_addresses
+from pyalluxio.conf.computed import affordable_processes
 from pyalluxio.errors import (
     AlluxioError,
     ConfigurationError,
@@ -60,7 +61,7 @@ from pyalluxio.processes.local.local_process import (
 from pyalluxio.processes.local.starting import Report
 from pyalluxio.processes.local_cluster import HOST, PROXY_HOST, PROXY_PORT, UP_FILE, LocalCluster
 from pyalluxio.processes.share.settings import MASTER, TLS_FOLDER, WORKER, Share
-from pyalluxio.processes.up import orphans, shared_cluster, spare_space, supervisor, write_types
+from pyalluxio.processes.up import orphans, shared_cluster, sizes, spare_space, supervisor, write_types
 from pyalluxio.processes.up.settings import Plan, mount_options
 from pyalluxio.processes.up.storage import AGES, Storage
 from pyalluxio.runtime import durable
@@ -165,6 +166,7 @@ class HostCache:
     no_leader     why `start` has found no leader of a shared cache
     machine_name  of the machine that has last saved it; "" before version 0.6
     bound_host    its address in a shared cache, once an interface of this machine has had it; behind NAT none has
+    has_old_cap   its properties limit the endpoint's processes as an earlier version did; the next start ends that
     """
 
     folder: Path
@@ -179,6 +181,7 @@ class HostCache:
     no_leader: str = ""
     machine_name: str = ""
     bound_host: str = ""
+    has_old_cap: bool = False
 
     @classmethod
     def at(cls, folder: Path, report: Report) -> HostCache:
@@ -202,6 +205,8 @@ class HostCache:
             cache.settings = {each: MountSettings(*values) for each, values in settings.items()}
             cache.credentials, cache.is_up = str(saved["credentials"]), bool(saved["is_up"])
             cache.machine_name, cache.bound_host = str(saved.get("machine_name", "")), str(saved.get("bound_host", ""))
+            # Up to 0.6, `up` has stored its own cap like a choice of the user.
+            cache.has_old_cap = "follows_host" not in saved and cache.properties.get(sizes.PROXY_PROCESSES) == "4"
         except (ValueError, KeyError, TypeError) as error:
             raise ConfigurationError(f"{file} cannot be read ({error}): restore it, or use another --dir.") from error
         return cache
@@ -236,6 +241,7 @@ class HostCache:
         content["settings"] = {each: self.settings[each] for each in (*earlier, *self.folders)}
         more = {"folders": self.folders, "salt": self.salt, "credentials": self.credentials, "is_up": self.is_up}
         more |= {"machine_name": socket.gethostname(), "bound_host": self.bound_host}
+        more |= {} if self.has_old_cap else {"follows_host": True}
         durable.replace_file(self.folder / UP_FILE, f"{json.dumps(content | more, indent=2)}\n".encode(), mode=0o600)
 
     # --- whose folder it is; see `reenrollment.py`
@@ -317,7 +323,9 @@ class HostCache:
         """Return master, worker and proxy, running or not."""
         if self.cluster is None:
             return []
-        proxy = self.cluster.proxy(self.properties, f"{HOST}:{self.port}")
+        machine = conf.Machine()
+        count = self.properties.get(sizes.PROXY_PROCESSES) or affordable_processes(machine.cpus, machine.memory_bytes)
+        proxy = self.cluster.proxy(self.properties | {sizes.PROXY_PROCESSES: str(count)}, f"{HOST}:{self.port}")
         return [*map(self.cluster.process_of, self.cluster.members), proxy]
 
     def running(self) -> list[LocalProcess]:
@@ -360,6 +368,8 @@ class HostCache:
         remembered = dict(self.properties)
         if up_cluster.ID not in remembered and not self.running():  # clients would refuse a server that lacks it
             properties = {**properties, up_cluster.ID: secrets.token_hex(16)}
+        if self.has_old_cap:
+            properties = {sizes.PROXY_PROCESSES: "", **properties}
         self.cluster = local_cluster.create_or_start(
             self.folder, None, None, properties, wait_s=0.0, report=self._report_unusual, warn=warn
         )
@@ -375,6 +385,7 @@ class HostCache:
         except StartFailed:
             self.cluster.write(remembered)  # an unusable property must not break later starts
             raise
+        self.has_old_cap = False
         spare_space.adjust(self.folder)
         self.supervise()
 

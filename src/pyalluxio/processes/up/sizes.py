@@ -8,14 +8,13 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from pyalluxio.conf.computed import worker_processes
+from pyalluxio.conf.computed import affordable_processes, worker_processes
 from pyalluxio.errors import InvalidArgument, ResourceExhausted
 
 MB, GB = 1 << 20, 1 << 30
 QUOTA = "alluxio.worker.tieredstore.level0.dirs.quota"
 CACHE_BYTES_MIN = 64 * MB  # one block
-PROXY_PROCESSES_MAX = 4
-MEMORY_FOR_A_PROCESS_BYTES = 2 * GB  # the cache runs beside the user's job, which needs the memory more
+PROXY_PROCESSES = "alluxio.proxy.processes"
 UPLOADS_BYTES_MIN, UPLOADS_BYTES_MAX = 64 * MB, 512 * MB
 
 
@@ -56,12 +55,11 @@ def cache_bytes(room: Room, wanted_bytes: int | None, folder: str) -> int:
 
 def properties(room: Room) -> dict[str, str]:
     """Return the properties that bound the servers' own memory."""
-    affordable = max(1, min(room.cpus // 2, room.memory_bytes // MEMORY_FOR_A_PROCESS_BYTES))
+    affordable = affordable_processes(room.cpus, room.memory_bytes)
     uploads_bytes = max(UPLOADS_BYTES_MIN, min(room.memory_bytes // 16, UPLOADS_BYTES_MAX))
     return {
         "alluxio.worker.tieredstore.level0.alias": "MEM" if room.is_in_memory else "SSD",
         "alluxio.worker.serving.processes": str(worker_processes(affordable, room.memory_bytes)),
-        "alluxio.proxy.processes": str(min(affordable, PROXY_PROCESSES_MAX)),
         "alluxio.underfs.object.store.upload.memory.max": str(uploads_bytes),
     }
 

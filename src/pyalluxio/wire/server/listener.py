@@ -111,7 +111,7 @@ class Listener:
         refusing: Callable[[Slot, str], asyncio.BaseProtocol] | None = None,
     ) -> None:
         """
-        sockets      none if all connections come by `adopt`
+        sockets      none if all connections come by `adopt` or `admit`
         is_optional  refused clients use gRPC, so a refusal is not worth a warning
         take_link    gets the connections that turn out to be links; they keep no place here
         refusing     returns the protocol that tells a caller why it is not admitted; without it, the port just closes
@@ -136,9 +136,7 @@ class Listener:
         self._warn_at_s = math.inf if is_optional else 0.0
         self._timer = self.loop.call_later(idle_s, self._dismiss_expired)
         for each in sockets:
-            each.setblocking(False)
-            _probe_silent_peers(each)
-            each.listen(BACKLOG)
+            prepare(each)
             self._watch(each)
         _listeners.add(self)
 
@@ -163,6 +161,21 @@ class Listener:
             self._begin(connection)
         else:
             connection.close()
+
+    def admit(self, connection: socket.socket) -> None:
+        """Treat a connection that another process has merely accepted like one of this listener's own sockets."""
+        try:
+            self.port, host = connection.getsockname()[1], connection.getpeername()[0]
+        except OSError:  # its client has left
+            connection.close()
+            return
+        is_port_full = self._is_full
+        is_full = is_port_full or not open_files.has_room_for_connection(connection.fileno())
+        if is_full and not self._make_room([self] if is_port_full else list(_listeners)):
+            self._warn()
+            connection.close()
+        else:
+            self._begin(connection, admission.OF_THIS_PROCESS.refusal(connection, host))
 
     @property
     def _is_full(self) -> bool:
@@ -270,10 +283,12 @@ class Listener:
             )
 
 
-def _probe_silent_peers(listening: socket.socket) -> None:
-    """Its connections inherit these options."""
+def prepare(listening: socket.socket) -> None:
+    """Set the options of a listening socket. Its connections inherit those for probes."""
+    listening.setblocking(False)
     if listening.family in (socket.AF_INET, socket.AF_INET6):
         listening.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
         listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, PROBE_EVERY_S)
         listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, PROBE_EVERY_S)
         listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPCNT, PROBES_MAX)
+    listening.listen(BACKLOG)

@@ -44,13 +44,12 @@ def listening_sockets(address: str, *, shares_port: bool) -> list[socket.socket]
     return sockets
 
 
-def listening_socket(host: str, port: int, backlog: int, *, shares_port: bool = False) -> socket.socket:
+def listening_socket(host: str, port: int, backlog: int) -> socket.socket:
     """Return the socket of a server that has only one; 0.0.0.0 includes IPv6 here, too. Raises OSError."""
     is_dual = _is_dual(host)
     with ExitStack() as opened:
         listener = opened.enter_context(socket.socket(socket.AF_INET6 if is_dual or ":" in host else socket.AF_INET))
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, shares_port)
         if is_dual:
             listener.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
         listener.bind(("::" if is_dual else host, port))
