@@ -103,6 +103,11 @@ def test_moves_out_of_the_cache_lose_nothing(cache: site.Site) -> None:
     ]
     again = [Step("endpoint", "delete_tree", "e", number=number, event="added") for number in (3, 4)]
     programs.append(Program("bucket", [written, *again]))  # an earlier file of that name was read
+    twins = [Step(OTHER, "write", "a", size=9), Step(OTHER, "write", "a/below", size=9, number=1)]
+    for by in ("cache_s3", "endpoint"):  # a worker serves a key below a file, and the leader deletes it by its key
+        known = [Step(by, "read", "a/below", number=2), Step(by, "stat", "a", number=3)]
+        programs.append(Program("bucket", [*twins, *known, Step(by, "take", "a/below", number=4, event="replaced")]))
+    programs.append(generate(2502907353))
     programs.append(Program("bucket", [written, Step("endpoint", "take", "d/a", number=1, event="replaced")]))
     assert [str(each) for result in running.run_all(cache, programs) for each in result.findings] == []
 

@@ -20,6 +20,7 @@ from pyalluxio.errors import (
     FailedPrecondition,
     NotDirectory,
     NotFound,
+    OtherVersionKept,
     StorageRefused,
     Unimplemented,
 )
@@ -137,6 +138,9 @@ async def delete(fs: AsyncFileSystem, address: Address, only_etag: str | None) -
             return
         except Aborted:  # it was replaced between these two calls
             if not attempts_left:
+                raise
+        except OtherVersionKept:  # a caller that names an ETag has seen that version
+            if only_etag is None or not attempts_left:
                 raise
 
 

@@ -38,7 +38,7 @@ from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.master.state.loaded import has_forgotten
 from pyalluxio.master.state.tx import LOADED
 from pyalluxio.runtime.bounded_map import BoundedMap
-from pyalluxio.ufs import fingerprint
+from pyalluxio.ufs import UfsStatus, fingerprint
 from pyalluxio.ufs.stored_etag import is_written_by_worker
 
 log = logging.getLogger(__name__)
@@ -126,6 +126,28 @@ class UnseenVersions:
             await self._master.write(None, end)
 
 
+async def note_key_shown(metadata: Metadata, path: str) -> None:
+    """Forget the versions that were shown of a key below a file, whose caller gets or writes the current one."""
+    if paths.is_plain(path):
+        await metadata.owners().take_over(path)
+        metadata.owners().forget_version(path)
+        metadata.replaced.note_shown(path)
+
+
+async def require_key_shown(master: FileSystemMaster, metadata: Metadata, path: str, stored: UfsStatus) -> None:
+    """Raise OtherVersionKept once for such a key. It has no inode, but its worker may have served it all the same."""
+    if not paths.is_plain(path):
+        return
+    await metadata.owners().take_over(path)
+    shown = Shown(master, Wanted(), metadata)
+    shown.record_objects(metadata.owners().void_versions(path), metadata.replaced.at(path, recursive=False))
+    await note_key_shown(metadata, path)
+    with master.view() as context:
+        until_ms = shown.other_object_until_ms(context, path, fingerprint.written_hash(stored.content_hash or ""))
+    if (stored.last_modified_ms or 0) <= until_ms:
+        raise OtherVersionKept.at(path)
+
+
 class Shown:
     """What the namespace showed of a tree, and until when its answers were in use, in ms on the master's clock.
 
@@ -174,28 +196,29 @@ class Shown:
             self.hidden = self.hidden or path
         if self.hidden is not None:
             return
-        until_ms = max(self._other_file_until_ms(path, inode), self._other_object_until_ms(context, path, inode))
-        if path not in self._files and path not in self._objects:
-            until_ms = self._missing_until_ms(path)
-        if path in self._replaced:
-            age_s = self._freshness.ages_at(context, path, self._wanted)[0].known_s
-            until_ms = max(until_ms, self._until_ms(self._replaced[path], age_s))
+        until_ms = self.other_object_until_ms(context, path, older_version.hash_in(inode.ufs_fingerprint))
+        if path in self._files:
+            until_ms = max(until_ms, self._other_file_until_ms(path, inode))
+        elif path not in self._objects:
+            until_ms = max(until_ms, self._missing_until_ms(path))
         if inode.last_modified_ms <= until_ms:
             self.hidden = path
 
     def _other_file_until_ms(self, path: str, inode: Inode) -> float:
-        known, until_ms = self._files.get(path, ("", -math.inf))
+        known, until_ms = self._files[path]
         is_same = known == inode.ufs_fingerprint or fingerprint.is_same_content(known, inode.ufs_fingerprint)
         return -math.inf if is_same else until_ms
 
-    def _other_object_until_ms(self, context: ReadContext, path: str, inode: Inode) -> float:
-        if path not in self._objects:
-            return -math.inf
-        content_hash, confirmed_s = self._objects[path]
-        if fingerprint.written_hash(content_hash) == older_version.hash_in(inode.ufs_fingerprint):
+    def other_object_until_ms(self, context: ReadContext, path: str, written_hash: str | None) -> float:
+        """Return until when a version without an inode was shown in place of the one with a hash."""
+        if path not in self._objects and path not in self._replaced:
             return -math.inf
         age_s = self._freshness.ages_at(context, path, self._wanted)[0].known_s
-        return math.inf if age_s == math.inf else self._until_ms(confirmed_s, age_s)
+        until_ms = self._until_ms(self._replaced[path], age_s) if path in self._replaced else -math.inf
+        content_hash, confirmed_s = self._objects.get(path, (None, NEVER_S))
+        if content_hash is None or fingerprint.written_hash(content_hash) == written_hash:
+            return until_ms
+        return math.inf if age_s == math.inf else max(until_ms, self._until_ms(confirmed_s, age_s))
 
     def _missing_until_ms(self, path: str) -> float:
         for each in paths.upwards(path):

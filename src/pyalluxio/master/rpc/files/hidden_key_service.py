@@ -13,7 +13,7 @@ from typing import Final, TypeVar
 
 from pyalluxio import path as paths
 from pyalluxio.errors import FailedPrecondition, FileReplaced, InvalidArgument, UnknownTicket
-from pyalluxio.master.namespace.calls import hidden_listing, object_options
+from pyalluxio.master.namespace.calls import hidden_listing, object_options, unseen_versions
 from pyalluxio.master.namespace.freshness.path_times import NEVER_S, Descendants
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.storage.storage_findings import StorageFailed, Wanted
@@ -124,6 +124,7 @@ class HiddenKeyService:
 
     async def open_key(self, request: pb.OpenRequest, call: Call) -> pb.Ticket:
         place = await self._checked(request.path, call, hidden_keys.check_reading)
+        await unseen_versions.note_key_shown(self._metadata, place.text)
         return self._ticket(pb.Transfer(path=place.text, mountId=place.mount.mount_id, key=place.key))
 
     async def create_key(self, request: pb.CreateRequest, call: Call) -> pb.Ticket:
@@ -149,6 +150,7 @@ class HiddenKeyService:
             return pb.Done()
         is_named = not request.HasField("contentHash") or request.contentHash == status.content_hash
         try:
+            await unseen_versions.require_key_shown(self._master, self._metadata, place.text, status)
             if not (is_named and await self._changeable(place).delete(place.key, status)):
                 raise FileReplaced(f"{place.text!r} was not deleted, since another program has replaced it.")
         finally:
@@ -176,11 +178,7 @@ class HiddenKeyService:
             place = hidden_keys.place_of(context, request.path)
         await self._mark(place)  # a listing may have removed the mark, since it found nothing under it
         await self._note_change(place)
-        if paths.is_plain(place.text):  # what was shown of it before must not make it count as another program's
-            owners = self._metadata.owners()
-            await owners.take_over(place.text)
-            owners.forget_version(place.text)
-            self._metadata.replaced.note_shown(place.text)
+        await unseen_versions.note_key_shown(self._metadata, place.text)
         return pb.Done()
 
     # --- steps -----------------------------------------------------------------------------------------------------
