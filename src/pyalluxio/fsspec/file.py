@@ -18,8 +18,9 @@ from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.client.write.unclosed import Unclosed
 from pyalluxio.client.write.whole_file import write_whole
 from pyalluxio.errors import InvalidArgument, OutOfRange
-from pyalluxio.fsspec import reads
+from pyalluxio.fsspec import late_writer, reads
 from pyalluxio.fsspec.details import Details, details_of
+from pyalluxio.fsspec.late_writer import LateWriter
 from pyalluxio.wire.blocks.buffers import writable_view
 
 R = TypeVar("R")
@@ -42,7 +43,7 @@ class AlluxioFile(AbstractBufferedFile):  # type: ignore[misc]
     _details: Details | None
     # A file has one of these three. With a hit, all of it is in the buffer.
     _reader: AsyncFileReader | None = None
-    _writer: AsyncFileWriter | None = None
+    _writer: AsyncFileWriter | LateWriter | None = None
     _hit: FileVersion | None = None
     _buffered, _buffered_at = b"", 0
     unclosed: Unclosed | None = None  # of a new file outside a transaction
@@ -72,7 +73,7 @@ class AlluxioFile(AbstractBufferedFile):  # type: ignore[misc]
             self._process_id, self._on_error = os.getpid(), DiscardOnError(path)
             options["overwrite"] = mode == "wb"
             options.setdefault("recursive", True)
-            self._writer = fs.run(fs.open_writer, path, **options)
+            self._writer = fs.run(_open_writer, fs, path, options, may_be_late=autocommit)
         kind = "readahead" if cache_type == DEFAULT_CACHE else cache_type
         super().__init__(fs, path, mode, block_size, autocommit, kind, cache_options, size, **options)
         self._reads_in_order = cache_type == DEFAULT_CACHE and block_size in (None, "default") and not cache_options
@@ -242,6 +243,8 @@ class AlluxioFile(AbstractBufferedFile):  # type: ignore[misc]
             self.fs.run(writer.write, data)
         elif self.offset:
             self.fs.run(_finish, writer, data)
+        elif isinstance(writer, LateWriter):
+            self.fs.run(writer.write_all, data)
         else:
             # All of the file is still here, so it can be written again if a worker fails.
             self.fs.run(self._write_whole, writer, data)
@@ -357,6 +360,13 @@ class PendingFile:
             self._fs.run(self._writer.cancel)
 
 
-async def _finish(writer: AsyncFileWriter, data: memoryview) -> None:
+async def _open_writer(
+    fs: AsyncFileSystem, path: str, options: dict[str, Any], *, may_be_late: bool
+) -> AsyncFileWriter | LateWriter:
+    client = await fs.client()
+    return await (late_writer.open_file(client, path, options) if may_be_late else client.create_file(path, **options))
+
+
+async def _finish(writer: AsyncFileWriter | LateWriter, data: memoryview) -> None:
     await writer.write(data)
     await writer.close()

@@ -144,6 +144,80 @@ def test_an_uploaded_folder_gets_no_inodes_for_its_small_files(bucket, tmp_path)
     assert [bucket.content(f"new/{key}") for key in KEYS] == [key.encode() for key in KEYS]
 
 
+def test_opened_files_get_no_inodes_once_their_folder_has_taken_one(bucket):
+    """That is how pandas, PyArrow and pickle write. Only the first `open` has to report a missing permission."""
+    files = fsspec.filesystem("alluxio", properties=bucket.servers.client | NO_PREFETCH)
+    before = bucket.calls_with_inode()
+    for key in KEYS:
+        with files.open(bucket.path(key), "w") as file:
+            file.write(key)
+    assert (bucket.calls_with_inode() - before)["CreateFile"] == 1
+    assert [bucket.content(key) for key in KEYS] == [key.encode() for key in KEYS]
+
+    with pytest.raises(ZeroDivisionError), files.open(bucket.path(KEYS[1]), "wb") as file:
+        file.write(b"half")
+        file.write(b"%d" % (1 / 0))
+    with files.open(bucket.path(KEYS[2]), "wb") as file:
+        file.write(b"whole")
+    file.commit()
+    files.open(bucket.path(KEYS[3]), "wb").close()
+    with files.open(bucket.path(KEYS[4]), "wb", block_size=1000) as file:
+        for _ in range(300):
+            file.write(bytes(1000))
+    assert [bucket.content(key) for key in KEYS[1:5]] == [KEYS[1].encode(), b"whole", b"", bytes(300_000)]
+
+    earlier, later = (files.open(bucket.path(KEYS[5]), "wb") for _ in range(2))
+    later.write(b"later")
+    earlier.close()
+    del later  # an unclosed file is stored, unless a change that began after it is done
+    assert bucket.content(KEYS[5]) == b"later"
+
+
+def test_a_rename_at_the_endpoint_takes_no_inode(bucket):
+    """S3 clients copy and delete. The copy has the tags and metadata that the bucket has now."""
+    typed = {"ContentType": "text/csv", "Metadata": {"origin": "lab"}}
+
+    def rename(key):
+        reply = bucket.s3.copy_object(Bucket=bucket.name, Key=key, CopySource=f"{bucket.name}/{key}.part")
+        bucket.delete("endpoint", f"{key}.part")
+        assert reply["CopyObjectResult"]["ETag"] == f'"{hashlib.md5(bucket.content(key)).hexdigest()}"'
+
+    assert bucket.names() == ["seed"]
+    before = bucket.calls_with_inode()
+    for key in KEYS:
+        bucket.s3.put_object(Bucket=bucket.name, Key=f"{key}.part", Body=key.encode(), **typed)
+    direct = bucket.service.client
+    direct.put_object_tagging(
+        Bucket=bucket.name, Key=f"{KEYS[0]}.part", Tagging={"TagSet": [{"Key": "a", "Value": "b"}]}
+    )
+    for key in KEYS:
+        rename(key)
+    assert (bucket.calls_with_inode() - before, bucket.stored()) == ({}, [*KEYS, "set/seed"])
+    assert direct.get_object_tagging(Bucket=bucket.name, Key=KEYS[0])["TagSet"] == [{"Key": "a", "Value": "b"}]
+    for key in KEYS:
+        stored = direct.head_object(Bucket=bucket.name, Key=key)
+        assert ({name: stored[name] for name in typed}, bucket.content(key)) == (typed, key.encode())
+
+    bucket.write("endpoint", "set/replaced.part", b"ours")
+    bucket.service.put(bucket.name, "set/replaced.part", b"theirs")
+    bucket.s3.copy_object(Bucket=bucket.name, Key="set/replaced", CopySource=f"{bucket.name}/set/replaced.part")
+    assert bucket.content("set/replaced") == b"theirs"
+
+
+def test_a_stranger_gets_no_source_for_a_copy(shared):
+    """The worker reads it with the cluster's keys."""
+    client = shared[2].client
+    with (
+        FileSystem(properties=client) as fs,
+        FileSystem(properties=client | {"alluxio.security.login.username": "ann"}) as ann,
+    ):
+        bucket = Bucket(shared, fs)
+        assert bucket.names() == ["seed"]
+        bucket.write("python", "set/secret", b"secret")
+        own, hers = (each._run(each._core.owned_changes.read_source(bucket.path("set/secret"))) for each in (fs, ann))
+        assert (own.data, hers) == (b"secret", None)
+
+
 def test_a_further_superuser_writes_without_inodes(shared):
     """So do colleagues, and S3 clients at the endpoint of `up`. None of them owns the storage's folder."""
     client = shared[2].client

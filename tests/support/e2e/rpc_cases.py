@@ -256,7 +256,10 @@ def _of_workers(it: Private) -> dict[str, dict[str, list[Case]]]:
             "PutFile": refused(command=store, data=b"forged"),
         },
         # The worker's answer is "unchanged"; test_small_changes.py tries strangers in a bucket.
-        "ObjectService": {"ChangeObject": refused(OK, change={"path": FILE, "isDeletion": True})},
+        "ObjectService": {
+            "ChangeObject": refused(OK, change={"path": FILE, "isDeletion": True}),
+            "ReadSource": reads(OK, path=FILE),
+        },
         "FirstReadService": {
             "AwaitCached": reads(OK),
         },

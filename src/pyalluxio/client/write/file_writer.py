@@ -262,8 +262,7 @@ class AsyncFileWriter:
     async def abandon(self) -> None:
         """Discard a file that the program did not close."""
         if self._state is State.OPEN and not self._on_error.is_inherited:
-            path = self.status.path
-            log.warning("%s was not closed, and is discarded. Close new files, preferably with a `with` block.", path)
+            warn_of_discard(self.status.path)
             await self.cancel()
 
     async def __aenter__(self) -> AsyncFileWriter:
@@ -359,6 +358,10 @@ class AsyncFileWriter:
         self._buffer = bytearray()
         self._attempt.context.writers.discard(self)
         self._attempt.end()
+
+
+def warn_of_discard(path: str) -> None:
+    log.warning("%s was not closed, and is discarded. Close new files, preferably with a `with` block.", path)
 
 
 def _plan_for(

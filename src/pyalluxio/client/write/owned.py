@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
 import secrets
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
@@ -41,7 +42,8 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 AVOIDED_S = 10.0  # for an unfit folder, and for a worker that has failed
-AVOIDED_MAX = 1000
+WRITABLE_S = 10.0  # after a folder has taken a file, `open` relies on that
+AVOIDED_MAX = FOLDERS_MAX = 1000
 _NOT_BEGUN = (InvalidArgument, PermissionDenied, Unauthenticated, Unimplemented)
 
 
@@ -73,6 +75,7 @@ class OwnedChanges:
     def __init__(self, context: Context) -> None:
         self._context = context
         self._avoided_s: BoundedMap[str | WorkerAddress, float] = BoundedMap(AVOIDED_MAX)  # until when
+        self._writable_s: BoundedMap[str, float] = BoundedMap(FOLDERS_MAX)  # likewise
         self._first_writes: dict[str, asyncio.Event] = {}  # by folder
 
     async def write(
@@ -86,21 +89,54 @@ class OwnedChanges:
         is_key: bool = False,
     ) -> Result:
         """Store a file with the defaults of its path. `is_key` is for S3 clients, whose keys need no folders."""
-        settings = self._context.settings_at(path)
-        defaults = settings.defaults
-        has_policy = type(settings.write_policy) is not LocalUntilFull
-        is_placed = defaults.replication_min or defaults.write_tier or settings.target_media or has_policy
-        is_small = 0 < len(data) <= min(SMALL_BLOCK_BYTES_MAX, defaults.block_size_bytes)
-        will_be_renamed = paths.TEMPORARY_FILE.search(path)  # which needs an inode
-        if is_placed or not is_small or will_be_renamed or not self._may_try(path):
+        defaults = self._context.settings_at(path).defaults
+        if not 0 < len(data) <= min(SMALL_BLOCK_BYTES_MAX, defaults.block_size_bytes):
             return _UNCHANGED
-        write_type = write_type or (await self._context.defaults_for_write(path)).write_type
-        if write_type not in ("CACHE_THROUGH", "THROUGH"):
+        if (write_type := await self._write_type(path, write_type, is_key=is_key)) is None:
             return _UNCHANGED
         change = pb.Change(path=path, isKey=is_key, mayOverwrite=may_overwrite, mode=defaults.file_mode)
         request = pb.ObjectChange(change=change, data=bytes(data), xattr=xattr, isCached=write_type == "CACHE_THROUGH")
         request.crc32c = crc32c(request.data)
-        return await self._send(request)
+        if (result := await self._send(request)).outcome is Outcome.DONE and not is_key:
+            self.note_writable(path)
+        return result
+
+    async def _write_type(self, path: str, named: str | None, *, is_key: bool = False) -> str | None:
+        """Return the write type of a small file; None if its worker is not worth a call."""
+        settings = self._context.settings_at(path)
+        has_policy = type(settings.write_policy) is not LocalUntilFull
+        is_placed = settings.defaults.replication_min or settings.defaults.write_tier or settings.target_media
+        will_be_renamed = not is_key and paths.TEMPORARY_FILE.search(path)  # which needs an inode; S3 clients copy
+        if has_policy or is_placed or will_be_renamed or not self._may_try(path):
+            return None
+        write_type = named or (await self._context.defaults_for_write(path)).write_type
+        return write_type if write_type in ("CACHE_THROUGH", "THROUGH") else None
+
+    def note_writable(self, path: str) -> None:
+        """Note that the leader has let this client create a file in a bucket."""
+        self._writable_s[paths.parent(path)] = self._context.clock() + WRITABLE_S
+
+    async def expects_to_write(self, path: str, write_type: str | None) -> bool:
+        """Return whether a small file would go to its worker, in a folder that has just taken another one."""
+        is_writable = self._context.clock() < self._writable_s.get(paths.parent(path), -math.inf)
+        return is_writable and path.isprintable() and await self._write_type(path, write_type) is not None
+
+    async def read_source(self, path: str) -> pb.Source | None:
+        """Return the bucket's current version of a small object, if its worker owns it and the user may read it."""
+        if not self._may_try(path) or (address := await self._worker_for(path)) is None:
+            return None
+        context = self._context
+        request = pb.SourceRequest(clusterId=context.hits.cluster_id, path=path)
+        try:
+            with context.silent.waiting(path, address, REPLY_S, lambda other: True):
+                source: pb.Source = await context.channel(address).unary(
+                    method(OBJECTS, "ReadSource"), request, REPLY_S
+                )
+        except AlluxioError as error:
+            log.debug("The worker at %s has not read %s: %s", address, path, error)
+            self._avoid(address)
+            return None
+        return source if source.data and crc32c(source.data) == source.crc32c else None
 
     async def delete(self, path: str, *, is_key: bool = False) -> Outcome:
         """Delete a file, if its worker owns it."""
@@ -142,11 +178,15 @@ class OwnedChanges:
     def _avoid(self, what: str | WorkerAddress) -> None:
         self._avoided_s[what] = self._context.clock() + AVOIDED_S
 
+    async def _worker_for(self, path: str) -> WorkerAddress | None:
+        address = await self._context.hits.worker_of(path)
+        is_usable = address is not None and not (self._is_avoided(address) or self._context.silent.is_suspect(address))
+        return address if is_usable else None
+
     async def _send(self, request: pb.ObjectChange) -> Result:
         context = self._context
         path = request.change.path
-        address = await context.hits.worker_of(path)
-        if address is None or self._is_avoided(address) or context.silent.is_suspect(address):
+        if (address := await self._worker_for(path)) is None:
             return _UNCHANGED
         request.clusterId = context.hits.cluster_id
         request.change.number = secrets.randbits(63)

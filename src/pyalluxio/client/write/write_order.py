@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import itertools
+from collections.abc import Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
 from weakref import WeakValueDictionary
 
 _next_number = itertools.count(1).__next__
@@ -15,6 +18,7 @@ class _Path:
 
 
 _paths: WeakValueDictionary[tuple[int, str], _Path] = WeakValueDictionary()
+_continued: ContextVar[Change | None] = ContextVar("continued change", default=None)
 
 
 class Change:
@@ -24,7 +28,17 @@ class Change:
 
     def __init__(self, client: object, path: str) -> None:
         self._path = _paths.setdefault((id(client), path), _Path())
-        self._number = _next_number()
+        begun = _continued.get()
+        self._number: int = begun._number if begun is not None and begun._path is self._path else _next_number()
+
+    @contextmanager
+    def continued(self) -> Iterator[None]:
+        """Let the changes of its path that begin in the block count as this one."""
+        token = _continued.set(self)
+        try:
+            yield
+        finally:
+            _continued.reset(token)
 
     def note_done(self) -> None:
         self._path.latest_done = max(self._path.latest_done, self._number)

@@ -5,6 +5,8 @@ The bytes pass through the proxy. A bucket that has them already is spared their
 
 from __future__ import annotations
 
+import hashlib
+import time
 from collections.abc import Mapping
 from contextlib import aclosing
 
@@ -25,20 +27,26 @@ from pyalluxio.schemes import is_bucket
 from pyalluxio.ufs.attributes import TAGS
 from pyalluxio.ufs.object_options import KEPT_IN_S3
 from pyalluxio.wire.gen.block_worker_pb2 import CopyOf
+from pyalluxio.wire.gen.owned_change_pb2 import Source
 
 SOURCE = "x-amz-copy-source"
+_METADATA, _TAGGING = "x-amz-metadata-directive", "x-amz-tagging-directive"
 
 
 async def copy(request: Request) -> None:
     """Copy an object; onto itself, only its metadata changes, for which a bucket needs a new version."""
-    headers, settings, address = request.exchange.headers, request.settings, request.address
-    source = await source_of(request, described=True)
-    replaces_metadata = _replaces(headers, "x-amz-metadata-directive")
-    replaces_tags = _replaces(headers, "x-amz-tagging-directive")
-    xattr = attributes.of_request(headers, settings) if replaces_metadata else attributes.of_copy(source.xattr, headers)
-    xattr |= attributes.tags_of_request(headers, settings) if replaces_tags else {TAGS: source.xattr.get(TAGS, b"")}
+    headers, address = request.exchange.headers, request.address
+    named = await _source_address(request)
+    if (small := await _small_source(request, named)) is not None:
+        xattr = _attributes_of_copy(request, small.xattr)
+        copying = _copy_small(request, small.data, xattr)
+        await request.answer_patiently("CopyObjectResult", copying, headers=attributes.encryption_headers(xattr))
+        return
+    source = await _source_at(request, named, described=True)
+    xattr = _attributes_of_copy(request, source.xattr)
     is_itself = address.text == source.path + "/" * source.is_directory
-    if is_itself and not (replaces_metadata or replaces_tags or any(name in headers for name in KEPT_IN_S3)):
+    replaces_any = _replaces(headers, _METADATA) or _replaces(headers, _TAGGING)
+    if is_itself and not (replaces_any or any(name in headers for name in KEPT_IN_S3)):
         raise Refusal(
             "InvalidRequest",
             "An object is copied onto itself only with x-amz-metadata-directive: REPLACE, or with an encryption, a "
@@ -72,6 +80,30 @@ async def copy(request: Request) -> None:
     await request.answer_patiently("CopyObjectResult", work(), headers=attributes.encryption_headers(xattr))
 
 
+def _attributes_of_copy(request: Request, of_source: Mapping[str, bytes]) -> dict[str, bytes]:
+    headers, settings = request.exchange.headers, request.settings
+    replaces_metadata, replaces_tags = _replaces(headers, _METADATA), _replaces(headers, _TAGGING)
+    xattr = attributes.of_request(headers, settings) if replaces_metadata else attributes.of_copy(of_source, headers)
+    return xattr | (
+        attributes.tags_of_request(headers, settings) if replaces_tags else {TAGS: of_source.get(TAGS, b"")}
+    )
+
+
+async def _small_source(request: Request, source: Address) -> Source | None:
+    """Return a small object from the worker that owns it. Neither it nor its copy then needs an inode."""
+    has_condition = any(name.startswith(f"{SOURCE}-if-") for name in request.exchange.headers)
+    is_plain = not (source.is_folder or request.address.is_folder or source.text == request.address.text)
+    if source.path is None or has_condition or not (is_plain and request.settings.reads_attributes):
+        return None
+    return await request.fs.owned_changes.read_source(source.path)
+
+
+async def _copy_small(request: Request, data: bytes, xattr: Mapping[str, bytes]) -> str:
+    md5 = hashlib.md5(data, usedforsecurity=False).hexdigest()
+    etag = await writing.write_small(request, data, md5, xattr) or md5
+    return documents.fields(LastModified=documents.iso_time(int(time.time()) * 1000), ETag=f'"{etag}"')
+
+
 class CopyFill:
     """Fills a new file with a range of one version of another; then `etag` is that of the new one."""
 
@@ -87,16 +119,24 @@ class CopyFill:
             raise Refusal("ServiceUnavailable", f"A file was deleted during the copy: try again. {error}") from None
 
 
-async def source_of(request: Request, *, described: bool = False) -> FileInfo:
+async def source_of(request: Request) -> FileInfo:
     """Return the object to copy from, if its conditions are met. Raises Refusal."""
-    headers = request.exchange.headers
+    return await _source_at(request, await _source_address(request), described=False)
+
+
+async def _source_address(request: Request) -> Address:
     await _require_no_body(request)
-    text, _, query = headers[SOURCE].partition("?")
+    text, _, query = request.exchange.headers[SOURCE].partition("?")
     address = Address.of(form_decoded(text))  # as at Amazon: Go's clients write a space as a plus sign
     if not address.bucket or not address.key:
         raise Refusal("InvalidArgument", f"Invalid {SOURCE}: {text[:80]!r}. Write BUCKET/KEY, encoded as in a URL.")
     if query not in ("", "versionId=null"):
         raise Refusal("NoSuchVersion", "Objects have no versions here: leave versionId out.")
+    return address
+
+
+async def _source_at(request: Request, address: Address, *, described: bool) -> FileInfo:
+    headers = request.exchange.headers
     source = await request.object(address, described=described, with_tags=described, will_read=True)
     etag = etags.as_named(source, conditions.listed_etags(headers, f"{SOURCE}-"))
     if conditions.verdict(headers, etag, source.last_modification_time_ms, f"{SOURCE}-") is not Verdict.GO_ON:

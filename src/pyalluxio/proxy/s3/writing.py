@@ -6,6 +6,7 @@ import hashlib
 import logging
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import nullcontext, suppress
+from functools import partial
 from typing import Any
 
 from pyalluxio.client.copy.file_copy import Source
@@ -55,28 +56,28 @@ async def put(request: Request) -> None:
     if request.address.is_folder and not payload.length:
         await payload.whole(0)
         await write_marker(request, xattr)
+    elif (held := await _held_body(payload)) is not None:
+        etag = await write_small(request, held, payload.md5, xattr)
     else:
-        held = await _held_body(payload)
-        is_held = held is not None
-        write_body = _body_writer(payload, held)
 
         async def fill(writer: AsyncFileWriter) -> None:
-            await write_body(writer.write, writer.credit)
+            await _body_writer(payload, None)(writer.write, writer.credit)
             writer.set_xattr({**attributes.filled(xattr), ETAG: payload.md5.encode()})
 
-        async def write_with_inode() -> str | None:
-            return await write_any(request, fill, payload.length, xattr, is_repeatable=is_held, deferred=is_held)
-
-        etag = await (write_with_inode() if held is None else _write_small(request, held, xattr, write_with_inode))
+        etag = await write_any(request, fill, payload.length, xattr, is_repeatable=False, deferred=False)
     await request.exchange.answer(
         200, headers={"etag": f'"{etag or payload.md5}"', **payload.checksums, **attributes.encryption_headers(xattr)}
     )
 
 
-async def _write_small(
-    request: Request, data: bytes, xattr: Mapping[str, bytes], write_with_inode: Callable[[], Awaitable[str | None]]
-) -> str | None:
+async def write_small(request: Request, data: bytes, md5: str, xattr: Mapping[str, bytes]) -> str | None:
     """Have the worker of its path store an object, or else the leader. Return the ETag if the bucket has chosen it."""
+
+    async def fill(writer: AsyncFileWriter) -> None:
+        await writer.write(data)
+        writer.set_xattr({**attributes.filled(xattr), ETAG: md5.encode()})
+
+    write_with_inode = partial(write_any, request, fill, len(data), xattr, is_repeatable=True, deferred=True)
     address, (only_new, if_match) = request.address, conditions.of_write(request.exchange.headers)
     if address.path is None or address.is_folder or if_match is not None or xattr.get(REQUESTED):
         return await write_with_inode()

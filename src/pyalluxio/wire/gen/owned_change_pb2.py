@@ -15,7 +15,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n%pyalluxio/wire/gen/owned_change.proto\x12\x10pyalluxio.change\"\xca\x02\n\x06\x43hange\x12\x0c\n\x04path\x18\x01 \x01(\t\x12\x0e\n\x06number\x18\x02 \x01(\x03\x12\x12\n\nisDeletion\x18\x03 \x01(\x08\x12\r\n\x05isKey\x18\x04 \x01(\x08\x12\x14\n\x0cmayOverwrite\x18\x05 \x01(\x08\x12\x0c\n\x04mode\x18\x06 \x01(\x05\x12\x13\n\x0blengthBytes\x18\x07 \x01(\x03\x12\x0e\n\x06\x64igest\x18\x08 \x01(\t\x12\x0c\n\x04user\x18\t \x01(\t\x12%\n\x03row\x18\n \x01(\x0e\x32\x18.pyalluxio.change.RowUse\x12\x10\n\x08hasLease\x18\x0b \x01(\x08\x12*\n\x07outcome\x18\x0c \x01(\x0e\x32\x19.pyalluxio.change.Outcome\x12\x15\n\rmayArriveLate\x18\r \x01(\x08\x12\x14\n\x0cmayEndFolder\x18\x0e \x01(\x08\x12\x16\n\x0e\x61sksForSibling\x18\x0f \x01(\x08\"\xe3\x01\n\x0cObjectChange\x12\x11\n\tclusterId\x18\x01 \x01(\t\x12(\n\x06\x63hange\x18\x02 \x01(\x0b\x32\x18.pyalluxio.change.Change\x12\x0c\n\x04\x64\x61ta\x18\x03 \x01(\x0c\x12\x38\n\x05xattr\x18\x04 \x03(\x0b\x32).pyalluxio.change.ObjectChange.XattrEntry\x12\x10\n\x08isCached\x18\x05 \x01(\x08\x12\x0e\n\x06\x63rc32c\x18\x06 \x01(\x07\x1a,\n\nXattrEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x0c:\x02\x38\x01\"{\n\rObjectChanged\x12*\n\x07outcome\x18\x01 \x01(\x0e\x32\x19.pyalluxio.change.Outcome\x12\x0c\n\x04\x65tag\x18\x02 \x01(\t\x12\x30\n\x08obstacle\x18\x03 \x01(\x0e\x32\x1e.pyalluxio.change.Verdict.Kind\"D\n\x07\x43hanges\x12\x0e\n\x06holder\x18\x01 \x01(\x03\x12)\n\x07\x63hanges\x18\x02 \x03(\x0b\x32\x18.pyalluxio.change.Change\"7\n\x08Verdicts\x12+\n\x08verdicts\x18\x01 \x03(\x0b\x32\x19.pyalluxio.change.Verdict\"\xd0\x01\n\x07Verdict\x12,\n\x04kind\x18\x01 \x01(\x0e\x32\x1e.pyalluxio.change.Verdict.Kind\x12\x12\n\nlistedHash\x18\x02 \x01(\t\"\x82\x01\n\x04Kind\x12\x0c\n\x08\x44\x45\x43LINED\x10\x00\x12\x0b\n\x07GRANTED\x10\x01\x12\x10\n\x0cUNFIT_FOLDER\x10\x02\x12\x0f\n\x0bNEEDS_LEASE\x10\x03\x12\x0e\n\nNEEDS_PAGE\x10\x04\x12\t\n\x05HEARD\x10\x05\x12\x10\n\x0cNEEDS_FOLDER\x10\x06\x12\x0f\n\x0bHAS_SIBLING\x10\x07*.\n\x06RowUse\x12\n\n\x06NO_ROW\x10\x00\x12\x0c\n\x08UNOPENED\x10\x01\x12\n\n\x06OPENED\x10\x02*/\n\x07Outcome\x12\r\n\tUNCHANGED\x10\x00\x12\x08\n\x04\x44ONE\x10\x01\x12\x0b\n\x07UNKNOWN\x10\x02\x32`\n\rObjectService\x12O\n\x0c\x43hangeObject\x12\x1e.pyalluxio.change.ObjectChange\x1a\x1f.pyalluxio.change.ObjectChanged2\x98\x01\n\rChangeService\x12\x43\n\nAskAndTell\x12\x19.pyalluxio.change.Changes\x1a\x1a.pyalluxio.change.Verdicts\x12\x42\n\x0bReportDoubt\x12\x18.pyalluxio.change.Change\x1a\x19.pyalluxio.change.Verdict')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n%pyalluxio/wire/gen/owned_change.proto\x12\x10pyalluxio.change\"\xca\x02\n\x06\x43hange\x12\x0c\n\x04path\x18\x01 \x01(\t\x12\x0e\n\x06number\x18\x02 \x01(\x03\x12\x12\n\nisDeletion\x18\x03 \x01(\x08\x12\r\n\x05isKey\x18\x04 \x01(\x08\x12\x14\n\x0cmayOverwrite\x18\x05 \x01(\x08\x12\x0c\n\x04mode\x18\x06 \x01(\x05\x12\x13\n\x0blengthBytes\x18\x07 \x01(\x03\x12\x0e\n\x06\x64igest\x18\x08 \x01(\t\x12\x0c\n\x04user\x18\t \x01(\t\x12%\n\x03row\x18\n \x01(\x0e\x32\x18.pyalluxio.change.RowUse\x12\x10\n\x08hasLease\x18\x0b \x01(\x08\x12*\n\x07outcome\x18\x0c \x01(\x0e\x32\x19.pyalluxio.change.Outcome\x12\x15\n\rmayArriveLate\x18\r \x01(\x08\x12\x14\n\x0cmayEndFolder\x18\x0e \x01(\x08\x12\x16\n\x0e\x61sksForSibling\x18\x0f \x01(\x08\"\xe3\x01\n\x0cObjectChange\x12\x11\n\tclusterId\x18\x01 \x01(\t\x12(\n\x06\x63hange\x18\x02 \x01(\x0b\x32\x18.pyalluxio.change.Change\x12\x0c\n\x04\x64\x61ta\x18\x03 \x01(\x0c\x12\x38\n\x05xattr\x18\x04 \x03(\x0b\x32).pyalluxio.change.ObjectChange.XattrEntry\x12\x10\n\x08isCached\x18\x05 \x01(\x08\x12\x0e\n\x06\x63rc32c\x18\x06 \x01(\x07\x1a,\n\nXattrEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x0c:\x02\x38\x01\"{\n\rObjectChanged\x12*\n\x07outcome\x18\x01 \x01(\x0e\x32\x19.pyalluxio.change.Outcome\x12\x0c\n\x04\x65tag\x18\x02 \x01(\t\x12\x30\n\x08obstacle\x18\x03 \x01(\x0e\x32\x1e.pyalluxio.change.Verdict.Kind\"0\n\rSourceRequest\x12\x11\n\tclusterId\x18\x01 \x01(\t\x12\x0c\n\x04path\x18\x02 \x01(\t\"\x88\x01\n\x06Source\x12\x0c\n\x04\x64\x61ta\x18\x01 \x01(\x0c\x12\x0e\n\x06\x63rc32c\x18\x02 \x01(\x07\x12\x32\n\x05xattr\x18\x03 \x03(\x0b\x32#.pyalluxio.change.Source.XattrEntry\x1a,\n\nXattrEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x0c:\x02\x38\x01\"D\n\x07\x43hanges\x12\x0e\n\x06holder\x18\x01 \x01(\x03\x12)\n\x07\x63hanges\x18\x02 \x03(\x0b\x32\x18.pyalluxio.change.Change\"7\n\x08Verdicts\x12+\n\x08verdicts\x18\x01 \x03(\x0b\x32\x19.pyalluxio.change.Verdict\"\xd0\x01\n\x07Verdict\x12,\n\x04kind\x18\x01 \x01(\x0e\x32\x1e.pyalluxio.change.Verdict.Kind\x12\x12\n\nlistedHash\x18\x02 \x01(\t\"\x82\x01\n\x04Kind\x12\x0c\n\x08\x44\x45\x43LINED\x10\x00\x12\x0b\n\x07GRANTED\x10\x01\x12\x10\n\x0cUNFIT_FOLDER\x10\x02\x12\x0f\n\x0bNEEDS_LEASE\x10\x03\x12\x0e\n\nNEEDS_PAGE\x10\x04\x12\t\n\x05HEARD\x10\x05\x12\x10\n\x0cNEEDS_FOLDER\x10\x06\x12\x0f\n\x0bHAS_SIBLING\x10\x07*.\n\x06RowUse\x12\n\n\x06NO_ROW\x10\x00\x12\x0c\n\x08UNOPENED\x10\x01\x12\n\n\x06OPENED\x10\x02*/\n\x07Outcome\x12\r\n\tUNCHANGED\x10\x00\x12\x08\n\x04\x44ONE\x10\x01\x12\x0b\n\x07UNKNOWN\x10\x02\x32\xa9\x01\n\rObjectService\x12O\n\x0c\x43hangeObject\x12\x1e.pyalluxio.change.ObjectChange\x1a\x1f.pyalluxio.change.ObjectChanged\x12G\n\nReadSource\x12\x1f.pyalluxio.change.SourceRequest\x1a\x18.pyalluxio.change.Source2\x98\x01\n\rChangeService\x12\x43\n\nAskAndTell\x12\x19.pyalluxio.change.Changes\x1a\x1a.pyalluxio.change.Verdicts\x12\x42\n\x0bReportDoubt\x12\x18.pyalluxio.change.Change\x1a\x19.pyalluxio.change.Verdict')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -24,10 +24,12 @@ if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
   _globals['_OBJECTCHANGE_XATTRENTRY']._loaded_options = None
   _globals['_OBJECTCHANGE_XATTRENTRY']._serialized_options = b'8\001'
-  _globals['_ROWUSE']._serialized_start=1085
-  _globals['_ROWUSE']._serialized_end=1131
-  _globals['_OUTCOME']._serialized_start=1133
-  _globals['_OUTCOME']._serialized_end=1180
+  _globals['_SOURCE_XATTRENTRY']._loaded_options = None
+  _globals['_SOURCE_XATTRENTRY']._serialized_options = b'8\001'
+  _globals['_ROWUSE']._serialized_start=1274
+  _globals['_ROWUSE']._serialized_end=1320
+  _globals['_OUTCOME']._serialized_start=1322
+  _globals['_OUTCOME']._serialized_end=1369
   _globals['_CHANGE']._serialized_start=60
   _globals['_CHANGE']._serialized_end=390
   _globals['_OBJECTCHANGE']._serialized_start=393
@@ -36,16 +38,22 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_OBJECTCHANGE_XATTRENTRY']._serialized_end=620
   _globals['_OBJECTCHANGED']._serialized_start=622
   _globals['_OBJECTCHANGED']._serialized_end=745
-  _globals['_CHANGES']._serialized_start=747
-  _globals['_CHANGES']._serialized_end=815
-  _globals['_VERDICTS']._serialized_start=817
-  _globals['_VERDICTS']._serialized_end=872
-  _globals['_VERDICT']._serialized_start=875
-  _globals['_VERDICT']._serialized_end=1083
-  _globals['_VERDICT_KIND']._serialized_start=953
-  _globals['_VERDICT_KIND']._serialized_end=1083
-  _globals['_OBJECTSERVICE']._serialized_start=1182
-  _globals['_OBJECTSERVICE']._serialized_end=1278
-  _globals['_CHANGESERVICE']._serialized_start=1281
-  _globals['_CHANGESERVICE']._serialized_end=1433
+  _globals['_SOURCEREQUEST']._serialized_start=747
+  _globals['_SOURCEREQUEST']._serialized_end=795
+  _globals['_SOURCE']._serialized_start=798
+  _globals['_SOURCE']._serialized_end=934
+  _globals['_SOURCE_XATTRENTRY']._serialized_start=576
+  _globals['_SOURCE_XATTRENTRY']._serialized_end=620
+  _globals['_CHANGES']._serialized_start=936
+  _globals['_CHANGES']._serialized_end=1004
+  _globals['_VERDICTS']._serialized_start=1006
+  _globals['_VERDICTS']._serialized_end=1061
+  _globals['_VERDICT']._serialized_start=1064
+  _globals['_VERDICT']._serialized_end=1272
+  _globals['_VERDICT_KIND']._serialized_start=1142
+  _globals['_VERDICT_KIND']._serialized_end=1272
+  _globals['_OBJECTSERVICE']._serialized_start=1372
+  _globals['_OBJECTSERVICE']._serialized_end=1541
+  _globals['_CHANGESERVICE']._serialized_start=1544
+  _globals['_CHANGESERVICE']._serialized_end=1696
 # @@protoc_insertion_point(module_scope)

@@ -92,6 +92,31 @@ class ObjectChanged(_message.Message):
     obstacle: Verdict.Kind
     def __init__(self, outcome: _Optional[_Union[Outcome, str]] = ..., etag: _Optional[str] = ..., obstacle: _Optional[_Union[Verdict.Kind, str]] = ...) -> None: ...
 
+class SourceRequest(_message.Message):
+    __slots__ = ("clusterId", "path")
+    CLUSTERID_FIELD_NUMBER: _ClassVar[int]
+    PATH_FIELD_NUMBER: _ClassVar[int]
+    clusterId: str
+    path: str
+    def __init__(self, clusterId: _Optional[str] = ..., path: _Optional[str] = ...) -> None: ...
+
+class Source(_message.Message):
+    __slots__ = ("data", "crc32c", "xattr")
+    class XattrEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: bytes
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[bytes] = ...) -> None: ...
+    DATA_FIELD_NUMBER: _ClassVar[int]
+    CRC32C_FIELD_NUMBER: _ClassVar[int]
+    XATTR_FIELD_NUMBER: _ClassVar[int]
+    data: bytes
+    crc32c: int
+    xattr: _containers.ScalarMap[str, bytes]
+    def __init__(self, data: _Optional[bytes] = ..., crc32c: _Optional[int] = ..., xattr: _Optional[_Mapping[str, bytes]] = ...) -> None: ...
+
 class Changes(_message.Message):
     __slots__ = ("holder", "changes")
     HOLDER_FIELD_NUMBER: _ClassVar[int]

@@ -130,7 +130,7 @@ RULES: Final[dict[str, dict[Rule, str]]] = {
     "pyalluxio.block.FirstReadService": {READER: "AwaitCached"},
     "pyalluxio.block.SmallBlockService": {READER: "FetchAhead", WRITER: "PutBlock PutFile"},
     "pyalluxio.keys.KeyTransferService": {READER: "ReadKey", WRITER: "WriteKey"},  # with a ticket of the leader
-    "pyalluxio.change.ObjectService": {WRITER: "ChangeObject"},  # the leader checks each change
+    "pyalluxio.change.ObjectService": {READER: "ReadSource", WRITER: "ChangeObject"},  # as the leader permits
     "pyalluxio.copy.CopyService": {NODE: "Copy"},
     "pyalluxio.problems.StorageCheckService": {WRITER: "CheckStorage"},  # its handler admits nodes and superusers
 }

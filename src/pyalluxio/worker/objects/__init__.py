@@ -16,6 +16,7 @@
 | `passed_folders` | the answer for a folder on the way to a file |
 | `changes` | writes and deletes them |
 | `change_calls` | asks and tells the leader about that |
+| `copy_sources` | reads one for a copy at the S3 endpoint |
 | `owner_service` | the leader's calls |
 | `cached_objects` | those of them that find and free blocks |
 | `copies` | gives their bytes to reads that come with another id |

@@ -47,6 +47,7 @@ from pyalluxio.worker.leases.renewals import Renewals
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.objects import versions
 from pyalluxio.worker.objects.change_calls import ChangeCalls
+from pyalluxio.worker.objects.copy_sources import CopySources
 from pyalluxio.worker.objects.lookups import Lookups
 from pyalluxio.worker.objects.requests import Declined, Request
 from pyalluxio.worker.objects.wishes import Version
@@ -119,11 +120,15 @@ class Changes:
         self._new_blocks = new_blocks
         self._metrics = metrics
         self._calls = ChangeCalls(renewals)
+        self._sources = CopySources(renewals, lookups, uploader.mounts)
         self._tasks = BackgroundTasks(expected=AlluxioError)
         self._paused_s: BoundedMap[int, float] = BoundedMap(MOUNTS_MAX)  # until when, by mount
 
     async def close(self) -> None:
         await self._tasks.close()
+
+    async def read_source(self, request: pb.SourceRequest, call: Call) -> pb.Source:
+        return await self._sources.read(request, call.identity)
 
     async def change_object(self, request: pb.ObjectChange, call: Call) -> pb.ObjectChanged:
         _require_intact(request)
