@@ -388,6 +388,7 @@ ADDITIONS = {
         "mastersVersion": 10005,
         "workerCount": 10130,
         "paceMs": 10140,
+        "news": 10150,
     },
 }
 # Our messages in official packages. The journal needs them there.

@@ -32,6 +32,7 @@ from pyalluxio.master.cluster.shares import Shares, pin_ledger_of
 from pyalluxio.master.cluster.takeovers import Takeovers
 from pyalluxio.master.cluster.unshared_root import UnsharedRoot
 from pyalluxio.master.commit.path_locks import PathLocks
+from pyalluxio.master.cluster.worker_news import WorkerNews
 from pyalluxio.master.commit.pipeline import Pipeline
 from pyalluxio.master.forgetting.forgetting import Forgetting
 from pyalluxio.master.forgetting.used_inodes import UsedInodes
@@ -333,6 +334,9 @@ class Master:
             conf.duration_ms("alluxio.master.persistence.append.wait.time"),
             self._is_python_worker,
             self.block_master.host_reports,
+        )
+        self.news = WorkerNews(
+            self.block_master, self.pinned_files, self.shares, self.persistence, lambda: self.masters.version
         )
         self.held_files = HeldFiles(
             self.persistence,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections import Counter
 from collections.abc import Awaitable, Callable
 
 from pyalluxio.client import AsyncFileSystem
@@ -92,6 +93,14 @@ class Site(Cluster):
             return sorted(each.path + "/" * each.is_directory for each in await self.fs.list_status(top, **options))
         except StorageUnavailable:
             return None
+
+    def calls(self) -> Counter[str]:
+        """Return how many calls of each name any process has made so far."""
+        counts = Counter[str]()
+        for what, count in self.checker.seen.items():
+            if what.startswith("call: "):
+                counts[what.split()[1]] += count
+        return counts
 
     def inode_count(self) -> int:
         return sum(self.serving_master().file_system.inode_at(path) is not None for path in PATHS)

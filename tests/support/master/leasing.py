@@ -44,7 +44,7 @@ class Holder:
     def turn_to(self, cluster: Harness) -> None:
         master = cluster.master
         self._service = LeaseService(
-            master.conf, master.file_system, master.metadata, master.recalls, master.leases, None
+            master.conf, master.file_system, master.metadata, master.recalls, master.leases, master.news, None
         )
 
     async def _call(self, rpc: Method, request: Any, timeout_s: float) -> Any:

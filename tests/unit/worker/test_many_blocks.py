@@ -158,7 +158,8 @@ async def wiped(blocks: LocalBlocks, reporter: MasterReporter, master: Master) -
     await reported(reporter)
     removed = sum(len(report.removedBlockIds) for report in master.reports)
     assert removed == BLOCKS or len(master.messages) > 1, "a registration tells more at once"
-    assert reporter._report(set(), set(), {}).digestTiers == ["MEM"], "compared again when nothing is left to report"
+    report = reporter._report(reporter._state(), set(), set(), {})
+    assert report.digestTiers == ["MEM"], "compared again when nothing is left to report"
 
 
 async def lost(blocks: LocalBlocks, reporter: MasterReporter, master: Master) -> None:

@@ -83,6 +83,10 @@ class ReportOrder:
         """Return the committed blocks that a report may not contain yet."""
         return list(self._committed_at)
 
+    @property
+    def has_unreported(self) -> bool:
+        return bool(self._committed_at)
+
     def begin(self, session: int, number: int) -> None:
         """Start over after a registration; commits since it began stay unreported, and a session's counters go on."""
         if session != self.session:

@@ -445,6 +445,19 @@ class WorkerRegistry:
         is_out = leads and worker.removal is not None
         return Command(CommandKind.DECOMMISSIONED if is_out else CommandKind.NOTHING)
 
+    def note_alive(self, worker_id: int, now_ms: int) -> None:
+        """Record another sign of life than a heartbeat. A lost worker has to register instead."""
+        worker = self.worker(worker_id)
+        if worker is not None and worker.contact is WorkerState.LIVE:
+            worker.last_contact_ms = now_ms
+
+    def needs_heartbeat(self, worker_id: int) -> bool:
+        """Return whether even a heartbeat without changes would get a command, or settle something."""
+        worker = self.worker(worker_id)
+        if worker is None or worker.contact is not WorkerState.LIVE or not worker.has_reported:
+            return True
+        return bool(worker.to_remove) or worker.removal is not None or worker.reports.has_unreported
+
     def take_part(self, worker_id: int, part: Heartbeat, now_ms: int) -> Command | None:
         """Apply a part of a long report, whose last part goes to `heartbeat`; other calls may run in between.
 

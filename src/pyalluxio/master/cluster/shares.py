@@ -80,6 +80,7 @@ class Shares:
     # --- following the state ----------------------------------------------------------------------------------------
 
     def state_replaced(self) -> None:
+        self._is_table_checked = False  # against the present state
         self._ledger.clear()
         with self._view() as tx:
             self._ledger.set_quotas(Quotas(stored_in(tx)))
@@ -88,6 +89,7 @@ class Shares:
     def committed(self, changed: frozenset[int], effects: Sequence[Effect]) -> None:
         """Follow a commit; call it in the same step."""
         ledger = self._ledger
+        self._is_table_checked = False
         if not ledger.is_on and ROOT_INODE_ID not in changed:
             return
         if any(type(effect) is PinsCleared for effect in effects):
@@ -154,6 +156,11 @@ class Shares:
 
     # --- workers ----------------------------------------------------------------------------------------------------
 
+    def mark(self) -> int:
+        """Return a number that changes whenever `sync` has something new for all workers, and never comes back."""
+        table_id, _ = self._current_table()
+        return hash((table_id, self._places_id, len(self._moved), self._blocks.registry.changes.version)) | 1
+
     async def sync(self, request: pb.SyncSharesRequest) -> pb.SyncSharesResponse:
         """Take a worker's usage; return the quotas if it lacks them, moved files, and the places that it asks for."""
         live = {worker.id for worker in self._blocks.registry.in_state(WorkerState.LIVE)}
@@ -176,6 +183,7 @@ class Shares:
             movedCount=first + len(moved),
             movedFileIds=moved,
             wantsUsage=request.workerId not in self._usage,
+            mark=self.mark(),
         )
         asked = request.askedFileIds[: self._take_budget(len(request.askedFileIds))]
         for start in range(0, len(asked), STEP_FILES):
@@ -197,6 +205,9 @@ class Shares:
         return count
 
     def _current_table(self) -> tuple[int, list[pb.Quota]]:
+        if self._is_table_checked:
+            return self._table[2:]
+        self._is_table_checked = True
         with self._view() as tx:
             quotas, mounts = self._ledger.quotas, self._settings.mounts(tx.get(MOUNTS, 0))
         if self._table[0] is not quotas or self._table[1] != mounts:

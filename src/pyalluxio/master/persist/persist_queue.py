@@ -36,6 +36,7 @@ EXAMINED_MAX = 200
 # Files that are skipped in one call, since they are being written or pause.
 PASSED_MAX = 10_000
 OFFERS_MAX = 1_000
+GLANCED_MAX = 64  # files that are looked at for the news of one worker
 EXPIRED_MAX = 1_000  # files that are checked for expiry in one call
 
 
@@ -126,6 +127,13 @@ class PersistQueue:
     def is_due(self, file_id: int, at_ms: int) -> bool:
         task = self._task(file_id)
         return task is not None and task.due_ms <= at_ms
+
+    def may_have_free(self, now_ms: int) -> bool:
+        """Return whether `take` may find a file. Of a long queue, only the length is looked at."""
+        if len(self._tasks) > GLANCED_MAX:
+            return True
+        tasks = map(self._tasks.get, self._tasks.some(0, GLANCED_MAX))
+        return any(task is not None and task.is_free(now_ms) for task in tasks)
 
     def is_unassigned(self, file_id: int) -> bool:
         """Return whether a file is queued, and is not being written."""

@@ -1,6 +1,6 @@
 """Persists files to the under storage after their creation; runs on the leader.
 
-A Python worker asks for work with every heartbeat of its own service, writes a file under a temporary name that is
+A Python worker asks for work when its news say that there may be some. It writes a file under a temporary name that is
 derived from its id, and reports it. The master then gives the file its final name, under a lock on the path, and
 records that. So a concurrent rename or delete never leaves a file under its old name.
 
@@ -462,6 +462,15 @@ class Persistence:
             self._leave(file_id)
 
     # --- workers ---------------------------------------------------------------------------------------------------
+
+    def may_have_orders(self, worker_id: int) -> bool:
+        """Return whether a worker should call `heartbeat`. If it need not, it counts as having asked for work."""
+        now_ms = self._now_ms()
+        is_known = self._registrations.get(worker_id) == self._registration_count(worker_id)
+        if not is_known or self._queue.may_have_free(now_ms):
+            return True
+        self._asked_ms[worker_id] = now_ms
+        return False
 
     async def heartbeat(
         self,

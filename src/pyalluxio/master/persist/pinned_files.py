@@ -1,4 +1,4 @@
-"""The files whose blocks workers must not evict, since they are pinned or to be persisted; requested every second.
+"""The files whose blocks workers must not evict, since they are pinned or to be persisted.
 
     tables PINNED and TO_BE_PERSISTED --read once, in slices--> sorted parts --encoded on request----> replies
     `PinChanged` of every commit -----------------------------> the part it belongs to, and the log of changes

@@ -41,6 +41,7 @@ from pyalluxio.master.blocks.workers import (
     WorkerState,
 )
 from pyalluxio.master.cluster.config_report import reported_properties
+from pyalluxio.master.cluster.worker_news import WorkerNews
 from pyalluxio.master.ops import block_records
 from pyalluxio.wire.appends import EXTENSION_BLOCKS_MAX
 from pyalluxio.wire.blocks.small_blocks import BATCH_BLOCKS_MAX
@@ -256,6 +257,7 @@ class BlockMasterWorkerService:
         masters_version: Callable[[], int] = lambda: 0,
         has_appends: Callable[[], bool] = lambda: False,
         note_host: Callable[[str], Awaitable[None]] = lambda host: asyncio.sleep(0),
+        news: WorkerNews | None = None,
     ) -> None:
         """cluster_id   which workers store, to detect masters of other clusters; "" until there is one
         masters_version   changes whenever this leader learns of a master, to which workers then report, too
@@ -268,6 +270,7 @@ class BlockMasterWorkerService:
         self._masters_version = masters_version
         self._has_appends = has_appends
         self._note_host = note_host
+        self._news = news
         self._run = secrets.randbits(62) + 1
         # By worker: a report waits for the previous one. A lock exists while a report uses it.
         self._turns: WeakValueDictionary[int, asyncio.Lock] = WeakValueDictionary()
@@ -381,6 +384,8 @@ class BlockMasterWorkerService:
             response.acknowledgedReport = report.numbering.number
             self._blocks.host_reports.take(worker.id, request.host if request.HasField("host") else None)
             self._metrics.take_report(request, _gained(worker.reports, request.options.metrics))
+        if leads and self._news is not None:
+            self._news.fill(response.news, request.workerId)
         return response
 
     async def _take_report(self, worker_id: int, report: Heartbeat, parts: Iterator[_Changes]) -> RegistryCommand:

@@ -73,7 +73,7 @@ def file_handlers(master: Master, of_workers: Callable[[str, object], list[Handl
     # Outermost, so that a cached reply is confirmed like a new one.
     guarded = master.calls.guarded(handlers)
     leasing = LeaseService(
-        master.conf, master.file_system, master.metadata, master.recalls, master.leases, service.grants
+        master.conf, master.file_system, master.metadata, master.recalls, master.leases, master.news, service.grants
     )
     guarded += of_workers(leases.SERVICE, leasing)
     changing = ChangeService(master.file_system, master.metadata, master.recalls, master.leases)

@@ -240,6 +240,7 @@ def handlers(parts: Parts) -> list[Handler]:
                 lambda: master.masters.version,
                 has_appends,
                 master.unshared_root.note_worker,
+                master.news,
             ),
         ),
         *handlers_of(journal_admin_service.SERVICE, parts.journal),

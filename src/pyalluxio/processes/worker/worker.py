@@ -138,7 +138,7 @@ async def _serve(conf: Configuration) -> None:
         metrics = WorkerMetrics()
         metrics.watch(disks.blocks.store)
         leases = LeaseTable()
-        renewals = Renewals(leases, Catalog(store := disks.blocks.store), link.once)
+        renewals = Renewals(leases, Catalog(store := disks.blocks.store), link.once, link.news)
         table_bytes = conf.size_bytes("alluxio.worker.lease.table.size")
         catalog = SavedCatalog(renewals.catalog, disks.index)
         await catalog.load(

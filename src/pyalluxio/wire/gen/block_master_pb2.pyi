@@ -1,5 +1,6 @@
 from pyalluxio.wire.gen import cache_use_pb2 as _cache_use_pb2
 from pyalluxio.wire.gen import common_pb2 as _common_pb2
+from pyalluxio.wire.gen import news_pb2 as _news_pb2
 from pyalluxio.wire.gen import problems_pb2 as _problems_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
@@ -409,7 +410,7 @@ class BlockHeartbeatPRequest(_message.Message):
     def __init__(self, workerId: _Optional[int] = ..., usedBytesOnTiers: _Optional[_Mapping[str, int]] = ..., removedBlockIds: _Optional[_Iterable[int]] = ..., addedBlocksOnTiers: _Optional[_Mapping[str, TierList]] = ..., options: _Optional[_Union[BlockHeartbeatPOptions, _Mapping]] = ..., lostStorage: _Optional[_Mapping[str, StorageList]] = ..., addedBlocks: _Optional[_Iterable[_Union[LocationBlockIdListEntry, _Mapping]]] = ..., reportSession: _Optional[int] = ..., reportNumber: _Optional[int] = ..., acknowledgedReport: _Optional[int] = ..., digestTiers: _Optional[_Iterable[str]] = ..., blockCounts: _Optional[_Iterable[int]] = ..., blockMarks: _Optional[_Iterable[int]] = ..., leaving: _Optional[bool] = ..., activeStreams: _Optional[int] = ..., directories: _Optional[_Iterable[_Union[_problems_pb2.DirectorySpace, _Mapping]]] = ..., partialBlockIds: _Optional[_Iterable[int]] = ..., partialBytes: _Optional[_Iterable[int]] = ..., partialTiers: _Optional[_Iterable[str]] = ..., reads: _Optional[_Union[_cache_use_pb2.ReadBatch, _Mapping]] = ..., owned: _Optional[_Union[_cache_use_pb2.OwnedBlocks, _Mapping]] = ..., host: _Optional[_Union[_problems_pb2.HostReport, _Mapping]] = ...) -> None: ...
 
 class BlockHeartbeatPResponse(_message.Message):
-    __slots__ = ("command", "acknowledgedReport", "leads", "term", "onlyHere", "mastersVersion", "workerCount", "paceMs")
+    __slots__ = ("command", "acknowledgedReport", "leads", "term", "onlyHere", "mastersVersion", "workerCount", "paceMs", "news")
     COMMAND_FIELD_NUMBER: _ClassVar[int]
     ACKNOWLEDGEDREPORT_FIELD_NUMBER: _ClassVar[int]
     LEADS_FIELD_NUMBER: _ClassVar[int]
@@ -418,6 +419,7 @@ class BlockHeartbeatPResponse(_message.Message):
     MASTERSVERSION_FIELD_NUMBER: _ClassVar[int]
     WORKERCOUNT_FIELD_NUMBER: _ClassVar[int]
     PACEMS_FIELD_NUMBER: _ClassVar[int]
+    NEWS_FIELD_NUMBER: _ClassVar[int]
     command: _common_pb2.Command
     acknowledgedReport: int
     leads: bool
@@ -426,7 +428,8 @@ class BlockHeartbeatPResponse(_message.Message):
     mastersVersion: int
     workerCount: int
     paceMs: int
-    def __init__(self, command: _Optional[_Union[_common_pb2.Command, _Mapping]] = ..., acknowledgedReport: _Optional[int] = ..., leads: _Optional[bool] = ..., term: _Optional[int] = ..., onlyHere: _Optional[int] = ..., mastersVersion: _Optional[int] = ..., workerCount: _Optional[int] = ..., paceMs: _Optional[int] = ...) -> None: ...
+    news: _news_pb2.News
+    def __init__(self, command: _Optional[_Union[_common_pb2.Command, _Mapping]] = ..., acknowledgedReport: _Optional[int] = ..., leads: _Optional[bool] = ..., term: _Optional[int] = ..., onlyHere: _Optional[int] = ..., mastersVersion: _Optional[int] = ..., workerCount: _Optional[int] = ..., paceMs: _Optional[int] = ..., news: _Optional[_Union[_news_pb2.News, _Mapping]] = ...) -> None: ...
 
 class CommitBlockPResponse(_message.Message):
     __slots__ = ("tookMoreBlocks", "mayGrowFiles", "takenOtherIds")

@@ -1,3 +1,4 @@
+from pyalluxio.wire.gen import news_pb2 as _news_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
@@ -7,7 +8,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class RenewRequest(_message.Message):
-    __slots__ = ("holder", "leadership", "number", "waitS", "isLeaving", "reads", "owned", "savedHolder", "savedSequence", "lastBypass")
+    __slots__ = ("holder", "leadership", "number", "waitS", "isLeaving", "reads", "owned", "savedHolder", "savedSequence", "lastBypass", "isHeartbeat")
     HOLDER_FIELD_NUMBER: _ClassVar[int]
     LEADERSHIP_FIELD_NUMBER: _ClassVar[int]
     NUMBER_FIELD_NUMBER: _ClassVar[int]
@@ -18,6 +19,7 @@ class RenewRequest(_message.Message):
     SAVEDHOLDER_FIELD_NUMBER: _ClassVar[int]
     SAVEDSEQUENCE_FIELD_NUMBER: _ClassVar[int]
     LASTBYPASS_FIELD_NUMBER: _ClassVar[int]
+    ISHEARTBEAT_FIELD_NUMBER: _ClassVar[int]
     holder: int
     leadership: int
     number: int
@@ -28,7 +30,8 @@ class RenewRequest(_message.Message):
     savedHolder: int
     savedSequence: int
     lastBypass: int
-    def __init__(self, holder: _Optional[int] = ..., leadership: _Optional[int] = ..., number: _Optional[int] = ..., waitS: _Optional[float] = ..., isLeaving: _Optional[bool] = ..., reads: _Optional[_Union[Reads, _Mapping]] = ..., owned: _Optional[_Union[Owned, _Mapping]] = ..., savedHolder: _Optional[int] = ..., savedSequence: _Optional[int] = ..., lastBypass: _Optional[int] = ...) -> None: ...
+    isHeartbeat: bool
+    def __init__(self, holder: _Optional[int] = ..., leadership: _Optional[int] = ..., number: _Optional[int] = ..., waitS: _Optional[float] = ..., isLeaving: _Optional[bool] = ..., reads: _Optional[_Union[Reads, _Mapping]] = ..., owned: _Optional[_Union[Owned, _Mapping]] = ..., savedHolder: _Optional[int] = ..., savedSequence: _Optional[int] = ..., lastBypass: _Optional[int] = ..., isHeartbeat: _Optional[bool] = ...) -> None: ...
 
 class Owned(_message.Message):
     __slots__ = ("trees", "slots", "highestContainer")
@@ -438,7 +441,7 @@ class OwnedObject(_message.Message):
     def __init__(self, path: _Optional[str] = ..., ufsPath: _Optional[str] = ..., fileId: _Optional[int] = ..., version: _Optional[_Union[Version, _Mapping]] = ..., accessedMs: _Optional[int] = ..., ageS: _Optional[float] = ..., voidAgeS: _Optional[float] = ..., permissions: _Optional[_Union[BucketPermissions, _Mapping]] = ..., mountPointId: _Optional[int] = ..., formerHolder: _Optional[int] = ..., isUnopened: _Optional[bool] = ...) -> None: ...
 
 class RenewResponse(_message.Message):
-    __slots__ = ("renewal", "statuses", "listings", "permits", "grantKey", "grantExpiresMs", "serial", "clusterId", "awayMounts", "nowS", "heldS", "objectSettings", "holderCount", "bypassed", "lastBypass", "ownersVersion", "slots")
+    __slots__ = ("renewal", "statuses", "listings", "permits", "grantKey", "grantExpiresMs", "serial", "clusterId", "awayMounts", "nowS", "heldS", "objectSettings", "holderCount", "bypassed", "lastBypass", "ownersVersion", "slots", "news")
     RENEWAL_FIELD_NUMBER: _ClassVar[int]
     STATUSES_FIELD_NUMBER: _ClassVar[int]
     LISTINGS_FIELD_NUMBER: _ClassVar[int]
@@ -456,6 +459,7 @@ class RenewResponse(_message.Message):
     LASTBYPASS_FIELD_NUMBER: _ClassVar[int]
     OWNERSVERSION_FIELD_NUMBER: _ClassVar[int]
     SLOTS_FIELD_NUMBER: _ClassVar[int]
+    NEWS_FIELD_NUMBER: _ClassVar[int]
     renewal: Renewal
     statuses: _containers.RepeatedCompositeFieldContainer[Status]
     listings: _containers.RepeatedCompositeFieldContainer[Listing]
@@ -473,7 +477,8 @@ class RenewResponse(_message.Message):
     lastBypass: int
     ownersVersion: int
     slots: bytes
-    def __init__(self, renewal: _Optional[_Union[Renewal, _Mapping]] = ..., statuses: _Optional[_Iterable[_Union[Status, _Mapping]]] = ..., listings: _Optional[_Iterable[_Union[Listing, _Mapping]]] = ..., permits: _Optional[_Iterable[_Union[Permit, _Mapping]]] = ..., grantKey: _Optional[bytes] = ..., grantExpiresMs: _Optional[int] = ..., serial: _Optional[int] = ..., clusterId: _Optional[str] = ..., awayMounts: _Optional[_Iterable[int]] = ..., nowS: _Optional[float] = ..., heldS: _Optional[float] = ..., objectSettings: _Optional[int] = ..., holderCount: _Optional[int] = ..., bypassed: _Optional[_Iterable[str]] = ..., lastBypass: _Optional[int] = ..., ownersVersion: _Optional[int] = ..., slots: _Optional[bytes] = ...) -> None: ...
+    news: _news_pb2.News
+    def __init__(self, renewal: _Optional[_Union[Renewal, _Mapping]] = ..., statuses: _Optional[_Iterable[_Union[Status, _Mapping]]] = ..., listings: _Optional[_Iterable[_Union[Listing, _Mapping]]] = ..., permits: _Optional[_Iterable[_Union[Permit, _Mapping]]] = ..., grantKey: _Optional[bytes] = ..., grantExpiresMs: _Optional[int] = ..., serial: _Optional[int] = ..., clusterId: _Optional[str] = ..., awayMounts: _Optional[_Iterable[int]] = ..., nowS: _Optional[float] = ..., heldS: _Optional[float] = ..., objectSettings: _Optional[int] = ..., holderCount: _Optional[int] = ..., bypassed: _Optional[_Iterable[str]] = ..., lastBypass: _Optional[int] = ..., ownersVersion: _Optional[int] = ..., slots: _Optional[bytes] = ..., news: _Optional[_Union[_news_pb2.News, _Mapping]] = ...) -> None: ...
 
 class Renewal(_message.Message):
     __slots__ = ("holder", "leadership", "number", "recalled", "lease_s", "settings", "first_sequence", "sequence", "predecessor")

@@ -120,7 +120,7 @@ class FilePlace(_message.Message):
     def __init__(self, fileId: _Optional[int] = ..., folder: _Optional[str] = ..., user: _Optional[str] = ..., isPinned: _Optional[bool] = ...) -> None: ...
 
 class SyncSharesResponse(_message.Message):
-    __slots__ = ("tableId", "quotas", "capacityBytes", "unevictableFraction", "userUnevictableFraction", "placesId", "movedCount", "movedFileIds", "wantsUsage", "answeredCount", "places")
+    __slots__ = ("tableId", "quotas", "capacityBytes", "unevictableFraction", "userUnevictableFraction", "placesId", "movedCount", "movedFileIds", "wantsUsage", "answeredCount", "places", "mark")
     TABLEID_FIELD_NUMBER: _ClassVar[int]
     QUOTAS_FIELD_NUMBER: _ClassVar[int]
     CAPACITYBYTES_FIELD_NUMBER: _ClassVar[int]
@@ -132,6 +132,7 @@ class SyncSharesResponse(_message.Message):
     WANTSUSAGE_FIELD_NUMBER: _ClassVar[int]
     ANSWEREDCOUNT_FIELD_NUMBER: _ClassVar[int]
     PLACES_FIELD_NUMBER: _ClassVar[int]
+    MARK_FIELD_NUMBER: _ClassVar[int]
     tableId: int
     quotas: _containers.RepeatedCompositeFieldContainer[Quota]
     capacityBytes: int
@@ -143,4 +144,5 @@ class SyncSharesResponse(_message.Message):
     wantsUsage: bool
     answeredCount: int
     places: _containers.RepeatedCompositeFieldContainer[FilePlace]
-    def __init__(self, tableId: _Optional[int] = ..., quotas: _Optional[_Iterable[_Union[Quota, _Mapping]]] = ..., capacityBytes: _Optional[int] = ..., unevictableFraction: _Optional[float] = ..., userUnevictableFraction: _Optional[float] = ..., placesId: _Optional[int] = ..., movedCount: _Optional[int] = ..., movedFileIds: _Optional[_Iterable[int]] = ..., wantsUsage: _Optional[bool] = ..., answeredCount: _Optional[int] = ..., places: _Optional[_Iterable[_Union[FilePlace, _Mapping]]] = ...) -> None: ...
+    mark: int
+    def __init__(self, tableId: _Optional[int] = ..., quotas: _Optional[_Iterable[_Union[Quota, _Mapping]]] = ..., capacityBytes: _Optional[int] = ..., unevictableFraction: _Optional[float] = ..., userUnevictableFraction: _Optional[float] = ..., placesId: _Optional[int] = ..., movedCount: _Optional[int] = ..., movedFileIds: _Optional[_Iterable[int]] = ..., wantsUsage: _Optional[bool] = ..., answeredCount: _Optional[int] = ..., places: _Optional[_Iterable[_Union[FilePlace, _Mapping]]] = ..., mark: _Optional[int] = ...) -> None: ...

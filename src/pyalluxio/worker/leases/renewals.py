@@ -33,6 +33,7 @@ from pyalluxio.worker.leases.object_table import ObjectsHead
 from pyalluxio.worker.leases.table import Expired, LeaseTable, Shared, boot_time_s, open_environment
 from pyalluxio.worker.leases.table_writer import Suspended, TableWriter
 from pyalluxio.worker.leases.tenure import CLOCK_RATE_MIN, Tenure
+from pyalluxio.worker.masters.leader_news import LeaderNews
 
 log = logging.getLogger(__name__)
 
@@ -66,10 +67,15 @@ class Renewals:
     """Call `open`, `run` and `close`.
 
     call  makes one attempt to call the leader, with a timeout
+    news  gets those in the replies
     """
 
     def __init__(
-        self, table: LeaseTable, catalog: Catalog, call: Callable[[Method, Any, float], Awaitable[Any]]
+        self,
+        table: LeaseTable,
+        catalog: Catalog,
+        call: Callable[[Method, Any, float], Awaitable[Any]],
+        news: LeaderNews | None = None,
     ) -> None:
         self.shared: Shared | None = None
         self.catalog = catalog
@@ -77,6 +83,7 @@ class Renewals:
         self._is_renewed = asyncio.Event()
         self._table = table
         self.call = call
+        self._news = news or LeaderNews()
         self._tenure = Tenure()
         self._files = ExitStack()
         self._environment: Any = None
@@ -300,8 +307,10 @@ class Renewals:
             self._is_idle = False
             wait_s = 0
         request.lastBypass = self.catalog.state.last_bypass
+        request.isHeartbeat = self._news.is_reporting
         reply = await self.call(method(SERVICE, "RenewLease"), request, wait_s + REPLY_TIMEOUT_S)
         self._replied_s = boot_time_s(), reply.nowS
+        self._news.take(reply.news if reply.HasField("news") else None, is_of_renewal=True)
         self._leader_replied_s = asked_s + reply.heldS * CLOCK_RATE_MIN
         self.away_mounts = frozenset(reply.awayMounts)
         self._holder_count = reply.holderCount

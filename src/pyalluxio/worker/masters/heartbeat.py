@@ -6,7 +6,8 @@
 
 One reporter serves one master, with its own log of changes and its own state. Reports are numbered and contain all
 changes since the last acknowledged one, so that a lost or late report does no harm; official masters ignore the
-numbers.
+numbers. The leader gets no report that would only repeat the last one, as long as renewals of the lease show it that
+this worker is alive (`leader_news.py`).
 """
 
 from __future__ import annotations
@@ -25,16 +26,19 @@ from msgspec import Struct, field
 
 from pyalluxio import __version__
 from pyalluxio.concurrency.retry import Retry, RetryPolicy
+from pyalluxio.concurrency.shielding import wait_for_event
 from pyalluxio.errors import AlluxioError, ConfigurationError, Status
 from pyalluxio.ids import BlockId
 from pyalluxio.wire import pace
 from pyalluxio.wire.gen import block_master_pb2 as pb
 from pyalluxio.wire.gen import common_pb2, problems_pb2
 from pyalluxio.wire.gen.cache_use_pb2 import OwnedBlocks
+from pyalluxio.wire.gen.news_pb2 import News
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.identity import Identity
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.masters.free_orders import FreeOrders
+from pyalluxio.worker.masters.leader_news import LeaderNews
 from pyalluxio.worker.masters.report_calls import ReportCalls
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.store import CommittedBlock, PartialBlock
@@ -55,6 +59,8 @@ SOON_S = 0.05
 BLOCKS_PER_MESSAGE_MAX = 5_000
 CHANGES_PER_REPORT_MAX = 2_500
 GOODBYE_TIMEOUT_S = 1.0
+# Renewals stand in for reports for so long. The next report lets the leader compare the digests of all blocks again.
+SPARED_S_MAX = 10.0
 _REFUSALS = frozenset({Status.UNIMPLEMENTED, Status.UNAUTHENTICATED, Status.PERMISSION_DENIED})
 
 Digests = dict[str, tuple[int, int]]  # see `BlockStore.digests`
@@ -80,6 +86,14 @@ class ReportSettings(Struct, frozen=True):
     follows_pace: bool = True  # a master may ask for a longer interval
 
 
+class _Repeated(Struct, frozen=True):
+    """The last report that a leader has accepted, as far as the next one would repeat it, and its reply."""
+
+    state: pb.BlockHeartbeatPRequest
+    answer: pb.BlockHeartbeatPResponse
+    answered_s: float
+
+
 class MasterReporter:
     """Keeps one master informed about this worker."""
 
@@ -98,6 +112,7 @@ class MasterReporter:
         identify: Identify | None = None,
         on_role: OnRole | None = None,
         host_report: HostReporter = lambda: None,
+        news: LeaderNews | None = None,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
         """identify  introduces this worker to the master; returns its id and the cluster's; default: the master's
@@ -113,6 +128,8 @@ class MasterReporter:
         self._identify = identify or self._ask_for_id
         self._on_role = on_role
         self._host_report = host_report
+        self._news = news or LeaderNews()
+        self._repeated: _Repeated | None = None
         self._identity = identity or Identity(())
         self._clock = clock
         self._changes = blocks.store.open_change_log()
@@ -339,6 +356,7 @@ class MasterReporter:
                 if self.last_error is None or self.last_error.status is not error.status:
                     log.warning("A report to %s failed, trying again: %s", self.name, error)
                 self.last_error = error
+                self._end_repeating()
                 if error.status is Status.FAILED_PRECONDITION:  # that master belongs to another cluster by now
                     self._registered.clear()
                 if error.status in _REFUSALS:
@@ -354,12 +372,38 @@ class MasterReporter:
         """Wait until the next report is due, or wanted."""
         if is_busy:
             await asyncio.sleep(GATHER_S)
-        timer = asyncio.get_running_loop().call_later(pause_s, self._wake.set)
-        try:
-            await self._wake.wait()
-        finally:
-            timer.cancel()
+        await wait_for_event(self._wake, pause_s)
+        while not self._wake.is_set() and (spared_s := self._spared_s(pause_s)) > 0:
+            self.last_contact_s = self._clock() - self._news.since_renewal_s()
+            with self._news.watching(self._is_report_wanted, self._wake):
+                await wait_for_event(self._wake, spared_s)
         self._wake.clear()
+
+    def _spared_s(self, pause_s: float) -> float:
+        """Return for how much longer the latest renewal stands in for a report; at most 0 if one is due."""
+        last = self._repeated
+        spared_s = pause_s - self._news.since_renewal_s()
+        if last is None or spared_s <= 0 or self._clock() >= last.answered_s + SPARED_S_MAX:
+            return 0.0
+        if not self._news.is_reporting or self._news.is_due(self._is_report_wanted, pause_s):
+            return 0.0
+        if self._has_changes() or self._state() != last.state:
+            return 0.0
+        return spared_s if self._on_role is None or self._on_role(last.answer.term, True) else 0.0
+
+    def _is_report_wanted(self, news: News) -> bool:
+        last = self._repeated
+        return last is None or not news.reportMark or news.reportMark != last.answer.news.reportMark
+
+    def _end_repeating(self) -> None:
+        if self._repeated is not None:
+            self._repeated = None
+            self._news.is_reporting = False
+
+    def _has_changes(self) -> bool:
+        if any(len(changes) or changes.has_overflowed for changes in (self._changes, self._partial_changes)):
+            return True
+        return not self.is_registered or bool(self._reported.read_batch().number or self._reported.differences())
 
     async def announce_stop(self) -> None:
         """Notify the master that this worker is stopping, so that clients are no longer sent here."""
@@ -370,7 +414,7 @@ class MasterReporter:
             async with asyncio.timeout(GOODBYE_TIMEOUT_S):
                 while changed := self._changes.take(CHANGES_PER_REPORT_MAX):
                     self._number += 1
-                    await self._master.heartbeat(self._report(changed, set(), {}), GOODBYE_TIMEOUT_S)
+                    await self._master.heartbeat(self._report(self._state(), changed, set(), {}), GOODBYE_TIMEOUT_S)
         await self._say_goodbye()
 
     async def _say_goodbye(self) -> None:
@@ -407,8 +451,10 @@ class MasterReporter:
         gained = self._reported.differences()
         self._number += 1
         number = self._number
+        state = self._state()
         try:
-            answer = await self._master.heartbeat(self._report(changed, partial, gained), self._settings.rpc_timeout_s)
+            report = self._report(state, changed, partial, gained)
+            answer = await self._master.heartbeat(report, self._settings.rpc_timeout_s)
         except BaseException:
             self._changes.restore(changed)
             self._partial_changes.restore(partial)
@@ -432,6 +478,12 @@ class MasterReporter:
         if counts:
             self.masters_version = answer.mastersVersion
             self._note_service(answer)
+            self._news.take(answer.news if answer.HasField("news") else None, is_of_renewal=False)
+        if counts and answer.acknowledgedReport == number:
+            self._repeated = _Repeated(state, answer, self._clock())
+            self._news.is_reporting = True
+        else:
+            self._end_repeating()
         await self._execute(answer.command, counts, free)
         return self._has_more(changed) or len(partial) == CHANGES_PER_REPORT_MAX
 
@@ -449,28 +501,15 @@ class MasterReporter:
         elif before is not None and not is_out:
             log.info("This worker is in service again")
 
-    def _report(self, changed: set[BlockId], partial: set[BlockId], gained: dict[counters.Key, int]) -> Any:
-        store = self._blocks.store
+    def _state(self) -> pb.BlockHeartbeatPRequest:
+        """Return the part of a report that describes this worker as it is now."""
         capacity, used = self._space()
-        added, removed = store.split_changes(changed)
-        # The master compares the digests with its own, which are only complete if nothing is left to report.
-        digests = {} if self._has_more(changed) else store.digests()
         return pb.BlockHeartbeatPRequest(
             workerId=self.worker_id,
             usedBytesOnTiers=used,
-            removedBlockIds=removed,
-            addedBlocks=[_entry(place, ids) for place, ids in added.items()],
             lostStorage=self._lost_storage(),
-            options=pb.BlockHeartbeatPOptions(
-                metrics=[self._metric(key, value) for key, value in gained.items()],
-                capacityBytesOnTiers=capacity,
-            ),
-            reportSession=self._session,
-            reportNumber=self._number,
-            acknowledgedReport=self._acknowledged,
-            **_digest_fields(digests),
+            options=pb.BlockHeartbeatPOptions(capacityBytesOnTiers=capacity),
             activeStreams=self._metrics.active_reads + self._metrics.active_writes,
-            reads=self._reported.read_batch(),
             owned=self._owned(),
             host=self._host_report(),
             directories=[
@@ -481,11 +520,35 @@ class MasterReporter:
                     pinnedBytes=directory.pinned_bytes,
                     diskFreeBytes=directory.disk_free_bytes,
                 )
-                for directory in store.directories
+                for directory in self._blocks.store.directories
                 if directory.is_writable
             ],
+        )
+
+    def _report(
+        self,
+        state: pb.BlockHeartbeatPRequest,
+        changed: set[BlockId],
+        partial: set[BlockId],
+        gained: dict[counters.Key, int],
+    ) -> pb.BlockHeartbeatPRequest:
+        store = self._blocks.store
+        added, removed = store.split_changes(changed)
+        # The master compares the digests with its own, which are only complete if nothing is left to report.
+        digests = {} if self._has_more(changed) else store.digests()
+        report = pb.BlockHeartbeatPRequest(
+            removedBlockIds=removed,
+            addedBlocks=[_entry(place, ids) for place, ids in added.items()],
+            options=pb.BlockHeartbeatPOptions(metrics=[self._metric(key, value) for key, value in gained.items()]),
+            reportSession=self._session,
+            reportNumber=self._number,
+            acknowledgedReport=self._acknowledged,
+            **_digest_fields(digests),
+            reads=self._reported.read_batch(),
             **self._partial_fields(partial),
         )
+        report.MergeFrom(state)
+        return report
 
     def _owned(self) -> OwnedBlocks | None:
         sums = self._blocks.store.unreported

@@ -1,6 +1,6 @@
 """Calls of this worker to the leading master, through one authenticated channel.
 
-`once` is for calls that are repeated every second anyway, `call` for those that a client waits for: it looks for the
+`once` is for calls that are repeated after a pause anyway, `call` for those that a client waits for: it looks for the
 leader again and resends, within the time that clients allow. The leader is looked up, or known from the answers to
 heartbeats. When a master is no longer the leader, its channel is closed, which ends the calls that hang in it.
 """
@@ -27,6 +27,7 @@ from pyalluxio.wire.gen import common_pb2
 from pyalluxio.wire.gen import file_system_master_pb2 as files_pb
 from pyalluxio.wire.gen import meta_master_pb2 as meta_pb
 from pyalluxio.wire.methods import Method, method
+from pyalluxio.worker.masters.leader_news import LeaderNews
 from pyalluxio.worker.masters.report_calls import BLOCKS, ReportCalls
 from pyalluxio.worker.masters.shared_commits import SharedCommits
 from pyalluxio.worker.ufs.known_files import KnownFile
@@ -69,6 +70,7 @@ class MasterLink(ReportCalls):
     def __init__(self, finder: LeaderFinder, options: ChannelOptions, policy: RetryPolicy | None = None) -> None:
         self.finder = finder
         self.poll_factor = 1.0  # see `wire/pace.py`
+        self.news = LeaderNews()
         self.may_grow_files = False  # as the leader has answered the last commit
         self._options = options
         self._policy = policy or RetryPolicy()

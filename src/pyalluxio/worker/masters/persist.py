@@ -16,7 +16,6 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Sequence
-from contextlib import suppress
 from typing import Any
 
 from msgspec.structs import replace
@@ -24,6 +23,7 @@ from msgspec.structs import replace
 from pyalluxio.client.file_info import WorkerAddress
 from pyalluxio.client.read.server_reads import BlockPlaces
 from pyalluxio.concurrency.retry import RetryPolicy, is_retryable
+from pyalluxio.concurrency.shielding import wait_for_event
 from pyalluxio.errors import (
     REFUSALS,
     AlluxioError,
@@ -42,6 +42,7 @@ from pyalluxio.obs.request_id import count_for
 from pyalluxio.schemes import is_bucket
 from pyalluxio.ufs import ConditionFailed, CreateOptions, attributes, fingerprint
 from pyalluxio.wire.appends import stored_part_of
+from pyalluxio.wire.gen.news_pb2 import News
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.extensions import OpenOutgrown
 from pyalluxio.worker.masters.master_link import MasterLink, PersistOrder
@@ -128,19 +129,25 @@ class Persister:
                 failing = True
             if failing or not self._done:
                 self._something_is_done.clear()
-            with suppress(TimeoutError):
-                async with asyncio.timeout(pause_s):
-                    await self._something_is_done.wait()
+            await wait_for_event(self._something_is_done, pause_s)
+            if self._something_is_done.is_set():
                 await self._gather(has_backlog=count >= BACKLOG_FILES, is_steady=has_reported and count > 1)
+            elif not (failing or self._busy or self._done or self._reasons):
+                await self._until_called(pause_s)
+
+    async def _until_called(self, pause_s: float) -> None:
+        """Wait until the leader may have orders."""
+        news = self._link.news
+        while not news.is_due(_may_have_orders, pause_s):
+            await news.pause(_may_have_orders, pause_s, has_called=False)
 
     async def _gather(self, *, has_backlog: bool, is_steady: bool) -> None:
-        """Let more files be written before the next report. Raises TimeoutError."""
+        """Let more files be written before the next report."""
         if not has_backlog:
             await asyncio.sleep(STEADY_GATHER_S if is_steady else GATHER_S)
         elif self._busy:
             self._is_idle.clear()
-            async with asyncio.timeout(GATHER_S):
-                await self._is_idle.wait()
+            await wait_for_event(self._is_idle, GATHER_S)
 
     async def exchange(self) -> int:
         """Report completed files and queue assigned ones; return how many were assigned."""
@@ -306,6 +313,10 @@ class Persister:
             await upload.transfer.append_foreign(places)
         except (NotFound, InvalidArgument) as error:  # its worker may be restarting, or its file be deleted
             raise Unavailable(f"Block {block_id} cannot be read from another place: {error}") from error
+
+
+def _may_have_orders(news: News) -> bool:
+    return news.mayHaveOrders
 
 
 def _is_small(order: PersistOrder) -> bool:

@@ -16,6 +16,7 @@ from typing import Any
 from pyalluxio.concurrency.shielding import shield
 from pyalluxio.errors import AlluxioError, Unavailable
 from pyalluxio.ids import InodeId
+from pyalluxio.wire.gen.news_pb2 import News
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.masters.master_link import MasterLink
 from pyalluxio.worker.masters.writers_pins import WritersPins
@@ -56,17 +57,23 @@ class PinList:
         self._making_room: asyncio.Task[bool] | None = None
 
     async def run(self) -> None:
-        """Refresh until cancelled. After a failure the old list stays: too many pins do no harm."""
+        """Refresh whenever the list has changed, until cancelled. After a failure the old pins stay."""
         failing = False
         while True:
+            pause_s = self._interval_s * self._link.poll_factor
+            is_due = self._link.news.is_due(self._differs, pause_s)
             try:
-                await self.refresh()
+                await (self.refresh() if is_due else self.writers.look())
                 failing = False
             except AlluxioError as error:
                 if not failing:
                     log.warning("The pin list was not refreshed: %s", error)
                 failing = True
-            await asyncio.sleep(self._interval_s * self._link.poll_factor)
+            await self._link.news.pause(self._differs, pause_s, has_called=is_due)
+
+    def _differs(self, news: News) -> bool:
+        is_same_list = (news.pinListId, news.pinVersion) == (self._list_id, self._version)
+        return not is_same_list or news.HasField("sharesMark") != self.has_shares
 
     async def refresh(self) -> None:
         await self._follow_master()

@@ -114,6 +114,7 @@ class Reporting:
             identity=self._identity,
             orders=self._orders,
             host_report=host_report,
+            news=link.news,
             clock=clock,
         )
         self._reporters: dict[str, MasterReporter] = {}

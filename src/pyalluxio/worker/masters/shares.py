@@ -1,4 +1,4 @@
-"""Keeps this worker's shares in step with the leading master, by one call each second while the cluster has any.
+"""Keeps this worker's shares in step with the leading master, by one call in each second in which they change.
 
 The call reports the usage, and returns the quotas if they have changed. It also asks to which folder files belong and
 who has pinned them: new files at once, moved ones when the master names them, and all of them in steps after a start,
@@ -24,6 +24,7 @@ from pyalluxio.errors import AlluxioError
 from pyalluxio.ids import InodeId, file_id_of_block
 from pyalluxio.path import upwards
 from pyalluxio.wire.gen import quota_pb2 as pb
+from pyalluxio.wire.gen.news_pb2 import News
 from pyalluxio.wire.methods import method
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.masters.master_link import MasterLink
@@ -68,6 +69,8 @@ class ShareSync:
         self._owned_path = owned_path
         self._clock = clock
         self._table_id = self._places_id = self._moved_count = 0
+        self._mark = 0
+        self._has_more = False
         self._reported: list[pb.Usage] | None = None
         self._sweep: Iterator[list[CommittedBlock]] = iter(())
         self._unknown: dict[InodeId, int] = {}  # how often each was asked about
@@ -77,10 +80,12 @@ class ShareSync:
     async def run(self) -> None:
         """Refresh until cancelled. After a failure the old rules stay."""
         is_failing = False
+        is_due = True
         while True:
-            await asyncio.sleep(INTERVAL_S)
+            await self._link.news.pause(self._differs, INTERVAL_S, has_called=is_due)
+            is_due = not self._pins.has_shares or self._is_call_due()
             try:
-                await self.refresh()
+                await (self.refresh() if is_due else self._apply_limits())
                 is_failing = False
             except AlluxioError as error:
                 if not is_failing:
@@ -94,10 +99,21 @@ class ShareSync:
             return
         self._shares.unplaced.update(dict.fromkeys(self._unknown))
         for _ in range(CALLS_MAX):
-            if not await self._sync():
+            self._has_more = await self._sync()
+            if not self._has_more:
                 break
+        await self._apply_limits()
+
+    async def _apply_limits(self) -> None:
         self._shares.tick(self._clock())
         await self._limit_pins()
+
+    def _differs(self, news: News) -> bool:
+        return news.sharesMark != self._mark
+
+    def _is_call_due(self) -> bool:
+        has_questions = self._has_more or bool(self._shares.unplaced or self._unknown)
+        return has_questions or self._usage() != self._reported or self._link.news.is_due(self._differs, INTERVAL_S)
 
     async def learn_pinner(self, file_id: InodeId) -> None:
         """Ask who is charged for a pinned file, before a block of it takes space. Without a reply, its reader is."""
@@ -112,7 +128,7 @@ class ShareSync:
         """Return to one cache for all, since the last quota was removed."""
         store = self._store
         store.set_rules(None)
-        self._table_id = self._places_id = 0
+        self._table_id = self._places_id = self._mark = 0
         self._shares.unplaced.clear()
         self._shares.forget_places()
         self._unknown.clear()
@@ -171,6 +187,7 @@ class ShareSync:
         self._table_id = answer.tableId
         self._store.set_rules(replace(rules, cluster_bytes=answer.capacityBytes))
         await self._place(asked[:answered_count], answer.places)
+        self._mark = answer.mark
         is_all_moved = answer.placesId != self._places_id
         self._places_id, self._moved_count = answer.placesId, answer.movedCount
         if is_all_moved:

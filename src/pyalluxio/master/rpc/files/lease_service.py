@@ -13,6 +13,7 @@ from pyalluxio.conf import Configuration
 from pyalluxio.errors import AlluxioError, InvalidPath, NotLeader, ResourceExhausted
 from pyalluxio.fairness.token_bucket import TokenBucket
 from pyalluxio.journal.entries import LeaseEntry
+from pyalluxio.master.cluster.worker_news import WorkerNews
 from pyalluxio.master.leases import statuses
 from pyalluxio.master.leases.history import bypassed_trees
 from pyalluxio.master.leases.id_stock import CONTAINER_MAX, RANGE_CONTAINERS
@@ -31,6 +32,7 @@ from pyalluxio.master.rpc.security.grant_service import GrantService
 from pyalluxio.master.state.ids import SPARE_CONTAINERS
 from pyalluxio.master.state.inode_tree import inode_at, lookup
 from pyalluxio.master.state.tx import CONTAINER_LIMIT, COUNTERS
+from pyalluxio.wire import pace
 from pyalluxio.wire.gen import lease_pb2 as pb
 from pyalluxio.wire.leases import (
     IDLE_WAIT_S,
@@ -65,7 +67,7 @@ OBJECT_PROPERTIES = (
 
 
 class LeaseService:
-    """grants  in secure mode"""
+    """The calls by which workers get and renew their leases. `grants` is set in secure mode."""
 
     def __init__(
         self,
@@ -74,12 +76,14 @@ class LeaseService:
         metadata: Metadata,
         recalls: Recalls,
         supply: Supply,
+        news: WorkerNews,
         grants: GrantService | None,
     ) -> None:
         self._master = master
         self._metadata = metadata
         self._recalls = recalls
         self._supply = supply
+        self._news = news
         self._grants = grants
         self._is_filling = False
         self._in_line: dict[int, None] = {}  # holders
@@ -117,6 +121,8 @@ class LeaseService:
             await self._take(request.reads)
             await self._master.pipeline.submit(recalls.complete)  # or the next leader would wait for it
             return reply
+        if request.isHeartbeat:
+            self._news.note_alive(request.reads.workerId)
         if holder in ledger.holders and request.owned.highestContainer:  # a new one may come from another cluster
             await self._skip_past(request.owned.highestContainer)
         if holder in ledger.holders:
@@ -127,7 +133,8 @@ class LeaseService:
             outbox = self._supply.outbox(request.reads.workerId, holder)
             await self._take(request.reads)
             if request.leadership == ledger.leadership and request.waitS > 0 and not (state.recalls or outbox.has_news):
-                await recalls.hold_back(holder, min(request.waitS, IDLE_WAIT_S))
+                wait_s = min(request.waitS, IDLE_WAIT_S)
+                await recalls.hold_back(holder, pace.hold_s(wait_s, self._now_s(), holder, len(ledger.holders)))
             if outbox.paths and self._is_filling:
                 await self._await_turn(holder, arrived_s + min(request.waitS, TURN_WAIT_S))
             fence.check()
@@ -161,6 +168,8 @@ class LeaseService:
         )
         reply.renewal.CopyFrom(pb.Renewal(**renewal._asdict()))
         reply.awayMounts.extend(self._master.under_storages.mounts_in_outage() if holder in ledger.loans else ())
+        if request.reads.workerId:
+            self._news.fill(reply.news, request.reads.workerId)
         reply.nowS = self._now_s()
         reply.heldS = reply.nowS - arrived_s
         if self._grants is not None:
