@@ -31,8 +31,8 @@ from pyalluxio.master.cluster.owned_bytes import owned_bytes
 from pyalluxio.master.cluster.shares import Shares, pin_ledger_of
 from pyalluxio.master.cluster.takeovers import Takeovers
 from pyalluxio.master.cluster.unshared_root import UnsharedRoot
-from pyalluxio.master.commit.path_locks import PathLocks
 from pyalluxio.master.cluster.worker_news import WorkerNews
+from pyalluxio.master.commit.path_locks import PathLocks
 from pyalluxio.master.commit.pipeline import Pipeline
 from pyalluxio.master.forgetting.forgetting import Forgetting
 from pyalluxio.master.forgetting.used_inodes import UsedInodes

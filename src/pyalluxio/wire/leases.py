@@ -14,6 +14,7 @@ from collections.abc import Sequence
 from itertools import pairwise
 from posixpath import commonpath
 from typing import Final, NamedTuple
+from zlib import crc32
 
 from pyalluxio.path import has_prefix, is_plain, upwards
 
@@ -31,6 +32,9 @@ QUESTIONS_PER_CALL: Final = 128
 IDS_PER_CALL: Final = 8192
 OWNED_BYTES_MAX: Final = 4 << 20  # from here on, several connections are faster than one
 TREES_MAX: Final = 64
+PAGES_PER_CALL: Final = 32
+# Of the Bloom filter of a worker's used folders. With 10,000 of them, it gets one other listing in 27 in vain.
+FOLDER_BITS: Final = 1 << 18
 _CLAIM: Final = "/?"
 RELEASE: Final = "/?free"  # behind the top of its tree
 
@@ -89,9 +93,14 @@ def claimed_by(scope: str) -> tuple[str, bool] | None:
     return path.removesuffix("?"), not path.endswith("?")
 
 
-def has_slot(slots: bytes, slot: int) -> bool:
+def has_slot(slots: bytes | bytearray, slot: int) -> bool:
     """Return whether a set of the slots in `client/ownership.py` contains one; it has a bit for each."""
     return slot >> 3 < len(slots) and bool(slots[slot >> 3] >> (slot & 7) & 1)
+
+
+def folder_bit(folder: str) -> int:
+    """Return the bit of a folder in a filter of used folders, for `has_slot`."""
+    return crc32(folder.encode(errors="replace")) % FOLDER_BITS
 
 
 def joined_slots(some: bytes, more: bytes) -> bytes:

@@ -80,6 +80,7 @@ TIMERS: dict[str, dict[str, object]] = {
     "master.persist.persist_leftovers": {"INTERVAL_S": 15.0, "SOON_S": 5.0, "UNWANTED_MS": 4_000},
     "master.persist.reconciler": {"PAUSES_S": (3.0, 4.0, 8.0)},
     "master.persist.persist_queue": {"ORDER_TIMEOUT_MS": 35_000},
+    "worker.objects.owner_service": {"SETTLED_S": 0.2},
 }
 
 
@@ -277,7 +278,8 @@ class Cluster(World):
             member = self.members[peer.id] = MasterHost(self, peer, Configuration(self.peers), self.chance(peer.id))
             member.snapshot_every = 1 << 30  # catching up by a snapshot is the subject of the quorum's simulation
             member.start()
-        for name in ("w1", "w2", "w3")[: rng.choice(self.worker_counts)]:
+        for number in range(1, rng.choice(self.worker_counts) + 1):
+            name = f"w{number}"
             disk = self.disks.add(name, is_in_memory=rng.random() < 0.4)
             self.workers[name] = Worker(self, name, disk, rng.choice(self.quotas))
             self.workers[name].start()

@@ -18,6 +18,7 @@
 | `held_objects` | gives inodes to the objects that mounts keep open |
 | `pages` | listings for those workers, and what they have seen first |
 | `owner_calls` | the leader's calls to them |
+| `page_calls` | those of the calls that carry listings, in batches |
 | `owned_objects` | gives inodes to their objects when a call needs that |
 | `loaded_trees` | lists a loaded tree in an outage, from the workers' catalogs |
 | `cached_objects` | finds and frees their blocks, without inodes |

@@ -279,13 +279,13 @@ class Ledger:
             loans.note_vacant(top, invalid_s)
         return loans.lend(top, slots)
 
-    def owners_at(self, path: str, *, is_tree: bool) -> list[int]:
-        """Return the holders that may own the object at a path, or any in a tree, and have not been asked for it."""
-        holders = self._with_slot(path, is_tree)
-        return [holder for holder in holders if self.loans[holder].claim_at(path, is_tree=is_tree) is None]
+    def users_of(self, folder: str) -> list[int]:
+        """Return the holders that have to compare a listing: those that may have something in its tree."""
+        holders = (holder for holder in self._with_slot(folder, True) if self.loans[holder].may_use(folder))
+        return [holder for holder in holders if self.loans[holder].claim_at(folder, is_tree=True) is None]
 
     def keepers_at(self, path: str, *, is_tree: bool) -> list[int]:
-        """Like `owners_at`, but also those whose objects were claimed with a tree, and may still be cached."""
+        """Return the holders that may own an object at a path or in a tree, or keep one claimed with its tree."""
         holders = self._with_slot(path, is_tree)
         return [holder for holder in holders if self.loans[holder].may_keep(path, is_tree=is_tree)]
 

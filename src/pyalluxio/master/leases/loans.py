@@ -4,6 +4,9 @@ A tree is *lent* with a folder lease, and a name or a tree in it is taken back b
 The holder keeps the same record (`worker/leases/folder_leases.py`), with this difference: it dates a lease from before
 its request, and a claim from its arrival. So wherever it believes that it may own an object, the leader does, too.
 
+A holder may also *narrow* its leases to the folders that it has used. That is ordered like a claim: it counts for the
+trees that were lent before the leader's call was sent.
+
 Forgetting a claim, or widening a tree, only costs a further claim. That keeps this record small.
 """
 
@@ -14,9 +17,9 @@ from collections.abc import Iterable, Iterator
 from typing import Generic, NamedTuple, TypeVar
 
 from pyalluxio.client.ownership import PATH_SLOTS
-from pyalluxio.path import is_below, upwards
+from pyalluxio.path import has_prefix, is_below, upwards
 from pyalluxio.runtime.bounded_map import BoundedMap
-from pyalluxio.wire.leases import Trees, claim_of, joined_slots
+from pyalluxio.wire.leases import Trees, claim_of, folder_bit, has_slot, joined_slots
 
 CLAIMS_MAX = 2048
 ALL_SLOTS = b"\xff" * (PATH_SLOTS // 8)
@@ -40,6 +43,8 @@ class Loans(Generic[Wait]):
         self._slots = b""
         self._claims: BoundedMap[str, Claim[Wait]] = BoundedMap(CLAIMS_MAX)
         self._number = 1
+        self._narrowed_number = 0
+        self._used_folders = b""
         self._vacant_s: BoundedMap[str, float] = BoundedMap(CLAIMS_MAX)
 
     @property
@@ -66,6 +71,19 @@ class Loans(Generic[Wait]):
         """Count a tree as lent; return the top that contains it."""
         self._slots = joined_slots(self._slots, slots)
         return self._lent.add(top, self.next_number())
+
+    def narrowed(self, used_folders: bytes, number: int) -> None:
+        """Record the filter of a holder's used folders. The number was drawn before the call that has brought it."""
+        if number > self._narrowed_number:
+            self._narrowed_number = number
+            self._used_folders = used_folders
+
+    def may_use(self, folder: str) -> bool:
+        """Return False if the holder has no rows, requests or pages in a tree, and needs a new lease to get any."""
+        if not self._narrowed_number or has_slot(self._used_folders, folder_bit(folder)):
+            return True
+        later = (top for top, number in self._lent.items() if number > self._narrowed_number)
+        return any(has_prefix(top, folder) or has_prefix(folder, top) for top in later)
 
     def note_vacant(self, top: str, at_s: float) -> None:
         """Record that all valid objects in a tree will be younger than a time, as the holder has none there now."""

@@ -31,6 +31,7 @@ from pyalluxio.master.leases.ledger import Recall
 from pyalluxio.master.leases.loaded_trees import LoadedTrees
 from pyalluxio.master.leases.loans import Claim
 from pyalluxio.master.leases.owner_calls import OwnerCalls
+from pyalluxio.master.leases.page_calls import PageCalls
 from pyalluxio.master.leases.pages import add_rows
 from pyalluxio.master.leases.recalls import Recalls
 from pyalluxio.master.loop_budget import LoopBudget
@@ -53,7 +54,7 @@ from pyalluxio.ufs import UfsStatus, fingerprint
 from pyalluxio.ufs.interface import PAGE_ENTRIES
 from pyalluxio.ufs.objects.objects import Permissions
 from pyalluxio.wire.gen import lease_pb2 as pb
-from pyalluxio.wire.lease_calls import COMPARE_PAGE, FIND_OBJECTS, HAND_OVER
+from pyalluxio.wire.lease_calls import FIND_OBJECTS, HAND_OVER
 
 STEP_OBJECTS = 48
 VOID_MAX = 10_000
@@ -70,6 +71,7 @@ class OwnedObjects:
         self._metadata = metadata
         self._recalls = recalls
         self._calls = calls
+        self._page_calls = PageCalls(calls)
         self.caches = CachedObjects(recalls, calls)
         self.loaded = LoadedTrees(master, metadata, self._objects_below)
         # The records that were handed over, but have got no inode, each with the time of that call.
@@ -161,7 +163,8 @@ class OwnedObjects:
         return {path: (self._void[path][0].version.contentHash, _asked_s(*self._void[path])) for path in named}
 
     async def take_over_all(self, area: Area, after: str, upto: str) -> None:
-        holders = self._keepers(area.path, is_tree=True)
+        loans = self._recalls.ledger.loans
+        holders = [holder for holder in self._keepers(area.path, is_tree=True) if loans[holder].may_use(area.path)]
         while holders:
             listing = _listing(area, after, upto)
             tasks = [
@@ -254,7 +257,7 @@ class OwnedObjects:
     async def compare(self, area: Area, span: Span, directories: Sequence[str]) -> int:
         ledger = self._recalls.ledger
         page = span.page
-        if not (holders := ledger.owners_at(area.path, is_tree=True)):
+        if not (holders := ledger.users_of(area.path)):
             return 0
         numbers: dict[int, dict[str, int]] = {holder: {} for holder in holders}
         inside = area.path.rstrip("/") + "/"
@@ -274,7 +277,7 @@ class OwnedObjects:
             if page is not None:
                 add_rows(message, page, numbers[holder])
             message.folders.extend(folders)
-            calls.append(self._calls.call(COMPARE_PAGE, message))
+            calls.append(self._page_calls.compare(message))
         confirmed_count = 0
         for holder, reply in zip(holders, await asyncio.gather(*calls), strict=True):
             if reply is None:
@@ -408,7 +411,7 @@ def _asked_s(owned: pb.OwnedObject, sent_s: float) -> float:
 def _listing(area: Area, after: str, upto: str) -> pb.Listing:
     """A name in a storage may not be UTF-8, but no worker owns such a one."""
     after, upto = (position.encode(errors="replace").decode() for position in (after, upto))
-    return pb.Listing(folder=area.path, after=after, upto=upto, isRecursive=area.recursive)
+    return pb.Listing(folder=area.path, after=after, upto=upto, isRecursive=area.recursive, takesUsedFolders=True)
 
 
 def _status_of(owned: pb.OwnedObject, folder: UfsStatus) -> UfsStatus:

@@ -17,15 +17,15 @@ from pyalluxio.concurrency.shielding import quiet_task
 from pyalluxio.errors import AlluxioError
 from pyalluxio.master.blocks.worker_facts import WorkerState
 from pyalluxio.master.blocks.workers import WorkerRegistry
-from pyalluxio.master.leases.ledger import HOLDERS_MAX
-from pyalluxio.master.leases.loans import Claim
+from pyalluxio.master.leases.ledger import HOLDERS_MAX, Ledger, Recall
+from pyalluxio.master.leases.loans import Claim, Loans
 from pyalluxio.master.leases.recalls import Recalls
 from pyalluxio.master.leases.supply import Supply
 from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import lease_pb2 as pb
 from pyalluxio.wire.lease_calls import Reply, Rpc
-from pyalluxio.wire.leases import OWNERS, TREES_MAX
+from pyalluxio.wire.leases import FOLDER_BITS, OWNERS, TREES_MAX
 from pyalluxio.wire.methods import method
 
 log = logging.getLogger(__name__)
@@ -78,10 +78,7 @@ class OwnerCalls:
         if (reply := sending.result()) is None:
             self._recalls.expect_sign_of_life(holder)
         elif isinstance(reply, pb.OwnerResponse):
-            for top in reply.forgotten[:TREES_MAX]:
-                ledger.unheard.cover(top)
-            if loans is not None and reply.vacated:
-                loans.claimed(reply.vacated, Claim(number, None), is_tree=True)
+            _note_given_back(reply, ledger, loans, number)
         return reply
 
     async def go_on_without(self, holder: int, top: str) -> None:
@@ -130,3 +127,14 @@ class OwnerCalls:
         channels = self._channels
         self._channels = {}
         await asyncio.gather(*(channel.close() for channel in channels.values()))
+
+
+def _note_given_back(reply: pb.OwnerResponse, ledger: Ledger, loans: Loans[Recall] | None, number: int) -> None:
+    """Record where a holder has no objects. `number` was drawn from its loans before the call."""
+    for each in [reply, *reply.more]:
+        for top in each.forgotten[:TREES_MAX]:
+            ledger.unheard.cover(top)
+        if loans is not None and each.vacated:
+            loans.claimed(each.vacated, Claim(number, None), is_tree=True)
+    if loans is not None and len(reply.usedFolders) == FOLDER_BITS // 8:
+        loans.narrowed(reply.usedFolders, number)

@@ -231,7 +231,7 @@ class PageRequest(_message.Message):
     def __init__(self, holder: _Optional[int] = ..., path: _Optional[str] = ..., mayList: _Optional[bool] = ...) -> None: ...
 
 class Page(_message.Message):
-    __slots__ = ("listing", "names", "lengths", "modifiedMs", "hashes", "areHashesOpaque", "others", "folders", "slots", "leadership", "holder", "hasOnlyFolders", "isFolderMissing")
+    __slots__ = ("listing", "names", "lengths", "modifiedMs", "hashes", "areHashesOpaque", "others", "folders", "slots", "leadership", "holder", "hasOnlyFolders", "isFolderMissing", "more")
     LISTING_FIELD_NUMBER: _ClassVar[int]
     NAMES_FIELD_NUMBER: _ClassVar[int]
     LENGTHS_FIELD_NUMBER: _ClassVar[int]
@@ -245,6 +245,7 @@ class Page(_message.Message):
     HOLDER_FIELD_NUMBER: _ClassVar[int]
     HASONLYFOLDERS_FIELD_NUMBER: _ClassVar[int]
     ISFOLDERMISSING_FIELD_NUMBER: _ClassVar[int]
+    MORE_FIELD_NUMBER: _ClassVar[int]
     listing: Listing
     names: _containers.RepeatedScalarFieldContainer[str]
     lengths: _containers.RepeatedScalarFieldContainer[int]
@@ -258,7 +259,8 @@ class Page(_message.Message):
     holder: int
     hasOnlyFolders: bool
     isFolderMissing: bool
-    def __init__(self, listing: _Optional[_Union[Listing, _Mapping]] = ..., names: _Optional[_Iterable[str]] = ..., lengths: _Optional[_Iterable[int]] = ..., modifiedMs: _Optional[_Iterable[int]] = ..., hashes: _Optional[_Iterable[str]] = ..., areHashesOpaque: _Optional[_Iterable[bool]] = ..., others: _Optional[_Iterable[str]] = ..., folders: _Optional[_Iterable[str]] = ..., slots: _Optional[bytes] = ..., leadership: _Optional[int] = ..., holder: _Optional[int] = ..., hasOnlyFolders: _Optional[bool] = ..., isFolderMissing: _Optional[bool] = ...) -> None: ...
+    more: _containers.RepeatedCompositeFieldContainer[Page]
+    def __init__(self, listing: _Optional[_Union[Listing, _Mapping]] = ..., names: _Optional[_Iterable[str]] = ..., lengths: _Optional[_Iterable[int]] = ..., modifiedMs: _Optional[_Iterable[int]] = ..., hashes: _Optional[_Iterable[str]] = ..., areHashesOpaque: _Optional[_Iterable[bool]] = ..., others: _Optional[_Iterable[str]] = ..., folders: _Optional[_Iterable[str]] = ..., slots: _Optional[bytes] = ..., leadership: _Optional[int] = ..., holder: _Optional[int] = ..., hasOnlyFolders: _Optional[bool] = ..., isFolderMissing: _Optional[bool] = ..., more: _Optional[_Iterable[_Union[Page, _Mapping]]] = ...) -> None: ...
 
 class LoadObjectsRequest(_message.Message):
     __slots__ = ("user", "paths", "lengths", "modifiedMs", "hashes", "verifies")
@@ -401,18 +403,22 @@ class HandOverRequest(_message.Message):
     def __init__(self, holder: _Optional[int] = ..., path: _Optional[str] = ..., range: _Optional[_Union[Listing, _Mapping]] = ..., isPreview: _Optional[bool] = ..., previewsAll: _Optional[bool] = ...) -> None: ...
 
 class OwnerResponse(_message.Message):
-    __slots__ = ("objects", "hasMore", "vacated", "confirmedCount", "forgotten")
+    __slots__ = ("objects", "hasMore", "vacated", "confirmedCount", "forgotten", "usedFolders", "more")
     OBJECTS_FIELD_NUMBER: _ClassVar[int]
     HASMORE_FIELD_NUMBER: _ClassVar[int]
     VACATED_FIELD_NUMBER: _ClassVar[int]
     CONFIRMEDCOUNT_FIELD_NUMBER: _ClassVar[int]
     FORGOTTEN_FIELD_NUMBER: _ClassVar[int]
+    USEDFOLDERS_FIELD_NUMBER: _ClassVar[int]
+    MORE_FIELD_NUMBER: _ClassVar[int]
     objects: _containers.RepeatedCompositeFieldContainer[OwnedObject]
     hasMore: bool
     vacated: str
     confirmedCount: int
     forgotten: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, objects: _Optional[_Iterable[_Union[OwnedObject, _Mapping]]] = ..., hasMore: _Optional[bool] = ..., vacated: _Optional[str] = ..., confirmedCount: _Optional[int] = ..., forgotten: _Optional[_Iterable[str]] = ...) -> None: ...
+    usedFolders: bytes
+    more: _containers.RepeatedCompositeFieldContainer[OwnerResponse]
+    def __init__(self, objects: _Optional[_Iterable[_Union[OwnedObject, _Mapping]]] = ..., hasMore: _Optional[bool] = ..., vacated: _Optional[str] = ..., confirmedCount: _Optional[int] = ..., forgotten: _Optional[_Iterable[str]] = ..., usedFolders: _Optional[bytes] = ..., more: _Optional[_Iterable[_Union[OwnerResponse, _Mapping]]] = ...) -> None: ...
 
 class OwnedObject(_message.Message):
     __slots__ = ("path", "ufsPath", "fileId", "version", "accessedMs", "ageS", "voidAgeS", "permissions", "mountPointId", "formerHolder", "isUnopened")
@@ -525,20 +531,22 @@ class Status(_message.Message):
     def __init__(self, path: _Optional[str] = ..., info: _Optional[bytes] = ..., freshS: _Optional[float] = ..., ageS: _Optional[float] = ..., accessDueS: _Optional[float] = ..., acls: _Optional[bytes] = ..., grant: _Optional[bytes] = ..., lacksAttributes: _Optional[bool] = ..., sameUptoMs: _Optional[int] = ...) -> None: ...
 
 class Listing(_message.Message):
-    __slots__ = ("folder", "after", "upto", "isRecursive", "mountId", "askedS")
+    __slots__ = ("folder", "after", "upto", "isRecursive", "mountId", "askedS", "takesUsedFolders")
     FOLDER_FIELD_NUMBER: _ClassVar[int]
     AFTER_FIELD_NUMBER: _ClassVar[int]
     UPTO_FIELD_NUMBER: _ClassVar[int]
     ISRECURSIVE_FIELD_NUMBER: _ClassVar[int]
     MOUNTID_FIELD_NUMBER: _ClassVar[int]
     ASKEDS_FIELD_NUMBER: _ClassVar[int]
+    TAKESUSEDFOLDERS_FIELD_NUMBER: _ClassVar[int]
     folder: str
     after: str
     upto: str
     isRecursive: bool
     mountId: int
     askedS: float
-    def __init__(self, folder: _Optional[str] = ..., after: _Optional[str] = ..., upto: _Optional[str] = ..., isRecursive: _Optional[bool] = ..., mountId: _Optional[int] = ..., askedS: _Optional[float] = ...) -> None: ...
+    takesUsedFolders: bool
+    def __init__(self, folder: _Optional[str] = ..., after: _Optional[str] = ..., upto: _Optional[str] = ..., isRecursive: _Optional[bool] = ..., mountId: _Optional[int] = ..., askedS: _Optional[float] = ..., takesUsedFolders: _Optional[bool] = ...) -> None: ...
 
 class Permit(_message.Message):
     __slots__ = ("user", "acls", "untilS")

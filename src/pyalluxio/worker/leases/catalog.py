@@ -120,6 +120,7 @@ class Catalog:
 
     def _note_row(self, path: str, row: Row, form: Form) -> None:
         self._store.withhold(row.block_id, top_folder(path, form.mount_point))
+        self.leases.used.add(parent(path))
         if self._forms.get(form.mount_uri) is not form:
             self._forms[form.mount_uri] = form
 

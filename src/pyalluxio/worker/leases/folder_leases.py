@@ -6,6 +6,8 @@ Rule 3: a claim also voids the requests to the bucket that are under way, so tha
 Rule 4: a claim may be forgotten only together with all older leases.
 Rule 5: a page counts only under a lease that had arrived before it was requested. Until then the leader may not have
         lent the tree, and so may have changed one of the page's names without a claim.
+Rule 6: the worker may *narrow* its leases to the folders in which it has used any. Like a claim, that wins over every
+        lease that was requested before. The leader then sends it no listings of other folders.
 
 Events are ordered by *stamps*, which rise. `master/leases/loans.py` is the leader's side.
 """
@@ -24,12 +26,13 @@ from pyalluxio.runtime.forks import cached_property
 from pyalluxio.ufs.fingerprint import stable_id
 from pyalluxio.wire.gen import lease_pb2 as pb
 from pyalluxio.wire.id_filter import IdFilter
-from pyalluxio.wire.leases import claim_of, has_slot
+from pyalluxio.wire.leases import FOLDER_BITS, claim_of, folder_bit, has_slot
 from pyalluxio.worker.leases.object_table import Form
 
 LEASES_MAX = 20_000
 NAMES_MAX = 300_000  # of all leases together; about 30 MB
 CLAIMS_MAX = 100_000
+USED_MAX = 100_000  # folders; a worker that has used more gets every listing in its trees
 GIVEN_UP_MAX = 16  # folders of one lease
 LENGTHS_KEPT = 4
 
@@ -104,11 +107,36 @@ class FolderLease:
             self._slots = b""
 
 
+class UsedFolders:
+    """The folders in which this process has had rows, requests or pages, and all folders above them.
+
+    bits         the same as a Bloom filter, for the leader
+    is_complete  False once there were too many
+    """
+
+    def __init__(self) -> None:
+        self.folders: set[str] = set()
+        self.bits = bytearray(FOLDER_BITS // 8)
+        self.is_complete = True
+
+    def add(self, folder: str) -> None:
+        if folder in self.folders:
+            return
+        if len(self.folders) >= USED_MAX:
+            self.is_complete = False
+            return
+        for above in paths.upwards(folder):
+            self.folders.add(above)
+            bit = folder_bit(above)
+            self.bits[bit >> 3] |= 1 << (bit & 7)
+
+
 class FolderLeases:
     """requests  those under way, by path, each with what voids it"""
 
     def __init__(self, stamp: int = 0) -> None:
-        self.stamp = self._oldest = stamp
+        self.stamp = self._oldest = self._narrowed = stamp
+        self.used = UsedFolders()
         self.requests: dict[str, Callable[[], object]] = {}
         self._leases: BoundedMap[str, FolderLease] = BoundedMap(LEASES_MAX, self._dropped)
         self.moved_ids = IdFilter()
@@ -135,18 +163,30 @@ class FolderLeases:
         return self._asked_s.get(top, -math.inf)
 
     def covering(self, path: str, or_folder: bool = False) -> FolderLease | None:
-        """Return the oldest lease under which this worker may own the object at a path."""
+        """Return the oldest lease under which this worker may own the object at a path. Its folder is then used."""
         chain = paths.upwards(path)
         claims = self._claims
         claimed = max(self._oldest, claims.get(claim_of(path, is_tree=False), 0))
         for above in chain:
             claimed = max(claimed, claims.get(claim_of(above, is_tree=True), 0))
+        folder = paths.parent(path)
+        if folder not in self.used.folders:
+            claimed = max(claimed, self._narrowed)
         leases = (
             each
             for each in map(self._leases.use, chain)
             if each and each.stamp > claimed and each.covers(path, or_folder)
         )
-        return min(leases, key=lambda lease: lease.stamp, default=None)
+        if (oldest := min(leases, key=lambda lease: lease.stamp, default=None)) is not None:
+            self.used.add(folder)
+        return oldest
+
+    def narrow(self) -> bytes:
+        """Apply rule 6, and return the filter for the leader; an empty one if the used folders are not all known."""
+        if not self.used.is_complete:
+            return b""
+        self._narrowed = self.next_stamp()
+        return bytes(self.used.bits)
 
     def claim(self, path: str, *, is_tree: bool) -> None:
         self._claims[claim_of(path, is_tree=is_tree)] = self.next_stamp()

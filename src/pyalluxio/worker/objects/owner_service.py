@@ -15,7 +15,7 @@ from pyalluxio.ids import file_id_of_block
 from pyalluxio.ufs.key_order import END
 from pyalluxio.ufs.stored_etag import WRITTEN_ETAG, etag_of
 from pyalluxio.wire.gen import lease_pb2 as pb
-from pyalluxio.wire.leases import PATH_BYTES_MAX
+from pyalluxio.wire.leases import PAGES_PER_CALL, PATH_BYTES_MAX, folder_bit, has_slot
 from pyalluxio.wire.server.handlers import Call
 from pyalluxio.worker.leases.catalog import STEP_ROWS
 from pyalluxio.worker.leases.object_table import Row
@@ -33,6 +33,8 @@ SWEEPS_MAX = 40
 REMOVE_TIMEOUT_S = 1.0
 # A tree without objects is given back, so that its writers need no claims; but not so soon after it was asked for.
 KEPT_EMPTY_S = 60.0
+# Leases are not narrowed while readers keep entering new folders, since each of those would then need a new lease.
+SETTLED_S = 2.0
 
 
 class OwnerService:
@@ -51,6 +53,8 @@ class OwnerService:
         self._pages = pages
         self._fetches = fetches
         self._report = report
+        self._used_count = 0  # of folders
+        self._entered_s = -math.inf  # when that has last been seen to rise
         cached = CachedObjects(renewals.catalog, fetches, self._check_holder)
         self.find_objects = cached.find_objects
         self.free_objects = cached.free_objects
@@ -81,6 +85,7 @@ class OwnerService:
             self._describe(reply.objects.add(path=path), row)
         catalog.remove(rows, keeps_blocks=True)
         self._finish(reply, folder)
+        self._narrow(reply, [request.range])
         block_ids = [row.block_id for _, row in rows]
         try:
             await self._fetches.until_kept(block_ids)
@@ -133,6 +138,15 @@ class OwnerService:
         return pb.FolderSums(mounts=sums.mount_bytes, folders=folders)
 
     async def compare_page(self, request: pb.Page, call: Call) -> pb.OwnerResponse:
+        if len(request.more) >= PAGES_PER_CALL:
+            raise InvalidArgument(f"The call has {1 + len(request.more)} pages; send at most {PAGES_PER_CALL}.")
+        reply = await self._compare(request)
+        for page in request.more:
+            reply.more.append(await self._compare(page))
+        self._narrow(reply, [page.listing for page in (request, *request.more)])
+        return reply
+
+    async def _compare(self, request: pb.Page) -> pb.OwnerResponse:
         """A row that differs becomes void, and the reply names it. Its next reader finds out which version is right."""
         self._check_holder(request.holder)
         catalog = self._catalog
@@ -201,6 +215,24 @@ class OwnerService:
         forgotten = self._catalog.forgotten
         reply.forgotten.extend(each for each in forgotten if paths.has_prefix(each, top) or paths.has_prefix(top, each))
 
+    def _narrow(self, reply: pb.OwnerResponse, listings: list[pb.Listing]) -> None:
+        """Narrow the leases to the used folders, if that would have spared the leader one of these listings."""
+        leases = self._catalog.leases
+        bits = (folder_bit(listing.folder) for listing in listings if listing.takesUsedFolders)
+        if not all(has_slot(leases.used.bits, bit) for bit in bits) and self._has_settled():
+            reply.usedFolders = leases.narrow()
+
+    def _has_settled(self) -> bool:
+        """Return whether readers have lately stayed in the folders that they had used before."""
+        self._note_used_folders()
+        unsettled_s = max(self._entered_s, self._catalog.leases.asked_s(paths.ROOT))
+        return self._renewals.now().own_s >= unsettled_s + SETTLED_S
+
+    def _note_used_folders(self) -> None:
+        if (count := len(self._catalog.leases.used.folders)) != self._used_count:
+            self._used_count = count
+            self._entered_s = self._renewals.now().own_s
+
     def _vacate(self, folder: str) -> str:
         """Give back the highest tree around a folder that has no objects, and return it; "" if there is none."""
         catalog = self._catalog
@@ -222,6 +254,7 @@ class OwnerService:
         while True:
             if catalog.environment is not None:
                 catalog.set_places(places())
+                self._note_used_folders()
                 for _ in range(SWEEPS_MAX):
                     if not (catalog.drop_released() or catalog.sweep()):
                         break
