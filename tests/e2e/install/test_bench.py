@@ -7,7 +7,9 @@ import os
 import signal
 import subprocess
 import sys
+from collections import Counter
 from pathlib import Path
+from statistics import median
 
 import pytest
 
@@ -19,6 +21,7 @@ from tests.support.waiting import wait_until
 pytestmark = [pytest.mark.e2e, pytest.mark.full]
 
 FILES, FILE_BYTES = 24, 50_000
+WAYS = ("direct", "Python", "endpoint", "mount")
 
 
 def start(temporary: Path, *words: str) -> subprocess.Popen[str]:
@@ -72,11 +75,46 @@ def test_all_loads_and_writes_on_a_folder(tmp_path: Path):
     assert sorted(data.iterdir()) == before
 
 
+def test_the_rates_of_a_host(s3: S3Server, tmp_path: Path, monkeypatch):
+    """A cached rate that came from the bucket, or an uncached one from the cache, would mislead whoever sizes hosts."""
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
+    bucket = s3.new_bucket()
+    for number in range(FILES):
+        s3.put(bucket, f"data/{number}", os.urandom(FILE_BYTES))
+    with odd_service(s3.endpoint) as odd:
+        options = [f"--option={name}={value}" for name, value in S3Server(odd.endpoint).options.items()]
+        options.append("--option=alluxio.underfs.object.store.hedging.enabled=false")
+        code, out, err = bench(tmp_path / "tmp", f"s3://{bucket}/data", "--host", "--processes=3", "--json", *options)
+        assert (code, err) == (0, "")
+        assert not odd.seen(lambda request: request.method not in ("GET", "HEAD"))
+        gets = Counter(each.path for each in odd.requests if each.method == "GET" and "/data/" in each.path)
+    skipped, *rows = json.loads(out)
+    assert skipped == {"load": "large_files", "skipped": "it needs a file of 16 MB or more"}
+    assert [(row["way"], row["processes"]) for row in rows] == [(way, 3) for way in WAYS]
+    assert "skipped" not in rows[-1] or not os.access("/dev/fuse", os.W_OK)
+    cached = [row["cached"] for row in rows if "cached" in row]
+    assert all(rate["bytesPerSecond"] == pytest.approx(FILE_BYTES * rate["readsPerSecond"], 0.01) for rate in cached)
+    assert all(rate["readsPerSecond"] * rate["seconds"] > 3 * FILES for rate in cached)
+    # For a first byte, directly, to fill the cache, and by each interface; `up` also reads one file as a check.
+    assert len(gets) == FILES
+    assert min(gets.values()) == median(gets.values()) == 3 + len(cached)
+    assert not (tmp_path / "state").exists(), "clients of this user would find the temporary cache"
+
+
+WRITING = ("--load", "columns", "--write")
+MOMENTS = {
+    "tmp/*/cluster/run/worker1.ready": WRITING,
+    "data/alluxio-test-*/through": WRITING,
+    "tmp/*/cache/run/worker1.ready": ("--host",),
+    "tmp/*/cache/worker1/tier/alluxioworker/[0-9]*": ("--host",),
+}
+
+
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
-@pytest.mark.parametrize("moment", ["tmp/*/cluster/run/worker1.ready", "data/alluxio-test-*/through"])
+@pytest.mark.parametrize("moment", MOMENTS)
 def test_an_interruption_leaves_nothing_behind(tmp_path: Path, number, moment):
     temporary, data = tmp_path / "tmp", fill(tmp_path / "data")
-    with start(temporary, str(data), "--load", "columns", "--write") as program:
+    with start(temporary, str(data), *MOMENTS[moment]) as program:
         wait_until(lambda: list(tmp_path.glob(moment)), 120, moment)
         program.send_signal(number)
         _, err = program.communicate(timeout=120)

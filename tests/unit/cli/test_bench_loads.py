@@ -6,7 +6,7 @@ from random import Random
 
 import pytest
 
-from pyalluxio.cli.bench.loads import LOADS, MB, PIECE_BYTES, READS_MAX, File, Unsuitable, bytes_in
+from pyalluxio.cli.bench.loads import HOST_LOADS, LOADS, MB, PIECE_BYTES, READS_MAX, File, Unsuitable, bytes_in
 
 SIZE_BYTES = 256 * MB
 SEED = 1
@@ -33,6 +33,14 @@ def test_a_plan_is_bounded_and_its_passes_are_comparable(name, folder):
     assert all(sorted(each) == sorted(plan.measured[0]) for each in plan.measured)
     for read in reads:
         assert 0 < read.length_bytes <= min(PIECE_BYTES, read.file.length_bytes - read.offset)
+
+
+@pytest.mark.parametrize(("name", "folder"), [("small_files", "small"), ("large_files", "huge")])
+def test_the_loads_of_a_host_fill_their_size(name, folder):
+    """With 2,000 reads, the first pass of a host with many cores would be over before all its processes have begun."""
+    (reads,) = HOST_LOADS[name](FOLDERS[folder], 3 * SIZE_BYTES, Random(SEED)).measured
+    assert 3 * SIZE_BYTES - PIECE_BYTES < bytes_in(reads) <= 3 * SIZE_BYTES
+    assert len(set(reads)) == len(reads)
 
 
 def test_the_caches_have_the_proportions_that_the_manual_names():

@@ -11,6 +11,7 @@ MB = 1 << 20
 PIECE_BYTES = 16 * MB  # larger files are read in ranges, which bounds the memory of concurrent reads
 SMALL_BYTES_MAX, LARGE_BYTES_MIN = 4 * MB, 16 * MB
 READS_MIN, READS_MAX = 8, 2_000
+HOST_READS_MAX = 20_000
 IN_ORDER_READS_MAX = 400  # each waits for the one before
 COLUMNS, WANTED_COLUMNS, ROW_GROUP_BYTES, FOOTER_BYTES = 40, 2, 64 * MB, 64 << 10
 CROWD_READERS, CROWD_WORKERS = 8, 4
@@ -115,11 +116,9 @@ def shift(files: Sequence[File], size_bytes: int, chance: Random) -> Plan:
 
 def columns(files: Sequence[File], size_bytes: int, chance: Random) -> Plan:
     """A twentieth of large files, first time."""
-    large = [file for file in files if file.length_bytes >= LARGE_BYTES_MIN]
-    if not large:
-        raise Unsuitable(f"it needs a file of {LARGE_BYTES_MIN // MB} MB or more")
+    tables = _large(files)
     wanted = sorted(chance.sample(range(COLUMNS), WANTED_COLUMNS))
-    ranges = (read for file in large for read in _ranges_of_columns(file, wanted))
+    ranges = (read for file in tables for read in _ranges_of_columns(file, wanted))
     return Plan([_first(ranges, size_bytes * WANTED_COLUMNS // COLUMNS, count_min=1)])
 
 
@@ -133,6 +132,28 @@ def crowd(files: Sequence[File], size_bytes: int, chance: Random) -> Plan:
 LOADS: dict[str, Load] = {
     load.__name__: load for load in (repeat, first_read, in_order, epochs, loop, scan, shift, columns, crowd)
 }
+
+
+def small_files(files: Sequence[File], size_bytes: int, chance: Random) -> Plan:
+    """Small files, shuffled."""
+    chosen = _small(files)
+    reads = _first(_pieces(chance.sample(chosen, len(chosen))), size_bytes, count_max=HOST_READS_MAX)
+    return Plan([reads], at_once=8)
+
+
+def large_files(files: Sequence[File], size_bytes: int, chance: Random) -> Plan:
+    """Large files, in ranges."""
+    return Plan([_first(_pieces(_large(files)), size_bytes, count_min=1, count_max=HOST_READS_MAX)], at_once=2)
+
+
+# For the rates of a host. Its processes divide the reads among them, and each has `at_once` under way.
+HOST_LOADS: dict[str, Load] = {load.__name__: load for load in (small_files, large_files)}
+
+
+def _large(files: Sequence[File]) -> list[File]:
+    if not (found := [file for file in files if file.length_bytes >= LARGE_BYTES_MIN]):
+        raise Unsuitable(f"it needs a file of {LARGE_BYTES_MIN // MB} MB or more")
+    return found
 
 
 def _small(files: Sequence[File]) -> list[File]:
@@ -159,9 +180,11 @@ def _ranges_of_columns(file: File, wanted: Sequence[int]) -> Iterator[Read]:
             yield Read(file, (group * COLUMNS + column) * column_bytes, column_bytes)
 
 
-def _first(reads: Iterable[Read], size_bytes: int, count_min: int = READS_MIN) -> list[Read]:
+def _first(
+    reads: Iterable[Read], size_bytes: int, count_min: int = READS_MIN, count_max: int = READS_MAX
+) -> list[Read]:
     """Return the first reads that fit into a size. Raises Unsuitable."""
-    candidates = list(islice(reads, READS_MAX))
+    candidates = list(islice(reads, count_max))
     sums = accumulate(read.length_bytes for read in candidates)
     count = sum(1 for _ in takewhile(lambda total: total <= size_bytes, sums))
     if len(candidates) < count_min:

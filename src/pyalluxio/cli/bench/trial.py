@@ -20,10 +20,11 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 from pyalluxio import conf
 from pyalluxio.cli.bench.loads import MB, File, Pass, Plan, Read, bytes_in
+from pyalluxio.cli.bench.readers import Reader, compare_sum, read_from_client
 from pyalluxio.cli.storage.opening import CLEANUP_TIMEOUT_S, new_folder
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.concurrency.shielding import cancel_and_wait
-from pyalluxio.errors import DeadlineExceeded, FailedPrecondition
+from pyalluxio.errors import DeadlineExceeded
 from pyalluxio.processes import local_cluster
 from pyalluxio.processes.local.local_process import START_TIMEOUT_S, STOP_TIMEOUT_S
 from pyalluxio.wire.blocks.checksums import crc32c
@@ -42,7 +43,6 @@ COUNTERS_TIMEOUT_S, SETTLING_S, SETTLING_STEPS_MAX = 10.0, 0.2, 300
 WRITES, WRITE_BYTES = 50, 4096
 
 T = TypeVar("T")
-Reader = Callable[[Read], Awaitable[bytes]]
 
 
 class Result(NamedTuple):
@@ -158,7 +158,7 @@ async def _read_through(
         clients = [await stack.enter_async_context(await _connect(site, cluster)) for _ in range(plan.readers)]
         await clients[0].mount(MOUNT_POINT, site.uri, read_only=True, properties=site.options)
         await _connect_to_storage(site, cluster, plan.measured[0][-1].file)
-        readers = [partial(_read_cached, fs) for fs in clients]
+        readers = [partial(read_from_client, fs, MOUNT_POINT) for fs in clients]
         if plan.is_listed:
             for folder in dict.fromkeys(read.file.name.rpartition("/")[0] for read in plan.measured[0]):
                 await clients[0].list_status(f"{MOUNT_POINT}/{folder}")
@@ -179,24 +179,12 @@ async def _connect_to_storage(site: Site, cluster: local_cluster.LocalCluster, f
             await opened.pread(0, 1)
 
 
-async def _read_cached(fs: AsyncFileSystem, read: Read) -> bytes:
-    path = f"{MOUNT_POINT}/{read.file.name}"
-    if read.is_whole:
-        return await fs.read_bytes(path)
-    async with await fs.open_file(path) as opened:
-        return await opened.pread(read.offset, read.length_bytes)
-
-
 async def _timed(readers: Sequence[Reader], reads: Pass, at_once: int, sums: dict[Read, int]) -> float:
     """Return the seconds until each reader has made all reads; `sums` has the checksums of earlier passes."""
 
     async def work(reader: Reader, waiting: Iterator[Read]) -> None:
         for read in waiting:
-            found = crc32c(await reader(read))
-            if sums.setdefault(read, found) != found:
-                raise FailedPrecondition(
-                    f"{read.file.name} had other content at its second read. Choose files that no program changes."
-                )
+            compare_sum(sums, read, crc32c(await reader(read)))
 
     began_s = time.perf_counter()
     queues = [(reader, iter(reads)) for reader in readers]
