@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from pyalluxio.client import options as request_options
 from pyalluxio.client.read.file_sources import has_other_content
-from pyalluxio.errors import Aborted, NotFound
+from pyalluxio.errors import Aborted, InvalidArgument, NotFound
 from pyalluxio.schemes import is_bucket
 
 if TYPE_CHECKING:
@@ -29,6 +29,13 @@ async def with_attributes(fs: PathCalls, old: FileInfo) -> FileInfo:
         if found.file_id == old.file_id:
             return found
     return old
+
+
+async def status_with_attributes(fs: PathCalls, path: str) -> FileInfo | None:
+    """Like `with_attributes`, in one call for a caller without a status. None: ask for that first."""
+    with suppress(NotFound, InvalidArgument):  # the latter for a path below a file
+        return await _ask(fs, path, wants_newest=False)
+    return None
 
 
 async def of_newest(fs: PathCalls, old: FileInfo) -> FileInfo:
@@ -59,7 +66,11 @@ async def open_to_copy(fs: PathCalls, path: str, read_type: str | None = None) -
 async def _described(fs: PathCalls, file: FileInfo, *, wants_newest: bool) -> FileInfo:
     if not (file.is_persisted and is_bucket(file.ufs_path)):
         return file
-    options = request_options.get_status(fs._defaults_at(file.path))
+    return await _ask(fs, file.path, wants_newest=wants_newest)
+
+
+async def _ask(fs: PathCalls, path: str, *, wants_newest: bool) -> FileInfo:
+    options = request_options.get_status(fs._defaults_at(path))
     options.withObjectAttributes = options.withObjectTags = options.needsObjectAttributes = True
     options.describesNewest = wants_newest  # a change finds a newer object by its condition
-    return await fs._master.get_status(file.path, options)
+    return await fs._master.get_status(path, options)

@@ -96,6 +96,17 @@ def test_mkdir_takes_one_request(site: Site) -> None:
     assert f"{path.name}/" in site.service.keys(site.bucket)
 
 
+def test_a_rewrite_asks_for_three_statuses(site: Site) -> None:
+    """These are for its open, the attributes of its object, and its commit. The kernel may add a lookup."""
+
+    def status_count() -> int:
+        before = calls(site.servers.master)["GetStatus"]
+        (site.here / "first").write_bytes(b"again")
+        return calls(site.servers.master)["GetStatus"] - before
+
+    assert any(status_count() == 3 for _ in range(ROUNDS_MAX))
+
+
 def test_a_write_and_its_rename_take_three_requests(site: Site) -> None:
     """Zarr and rclone pay this for every file. The new name still gives the object its content type."""
 

@@ -12,7 +12,7 @@ import time
 from typing import Any
 
 from pyalluxio.client.file_info import FileInfo
-from pyalluxio.client.object_attributes import of_newest, with_attributes
+from pyalluxio.client.object_attributes import of_newest, status_with_attributes, with_attributes
 from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.fuse.inodes.attributes import GID, MTIME, UID, Attributes
 from pyalluxio.fuse.inodes.nodes import Node
@@ -41,8 +41,13 @@ class Original:
     async def status(self) -> FileInfo | None:
         """Return the stored version with the attributes of its object. Raises StorageUnavailable, after a wait."""
         path = self._tree.nodes.find_path(self._node)
-        found = None if self._state.is_new or path is None else await self._tree.status(path)
-        if found is not None and found.file_id != self._described_id:
+        if self._state.is_new or path is None:
+            return None
+        described = await status_with_attributes(self._tree.fs, path) if self._described_id is None else None
+        found = await self._tree.status(path, described)
+        if found is not None and described is not None:
+            self._described_id = found.file_id
+        elif found is not None and found.file_id != self._described_id:
             found = await self._tree.status(found.path, await with_attributes(self._tree.fs, found))
             self._described_id = None if found is None else found.file_id
         return found
