@@ -43,8 +43,8 @@ def test_links(page: Path) -> None:
 def test_pages_name_no_commits_and_no_goals(page: Path) -> None:
     """A user knows which version is installed, but neither its commit nor what its developers aimed at."""
     text = without_code(page)
-    if page.name == "upgrade.md":
-        text = text.partition("\n## Formats\n")[0]
+    if page.name == "formats.md":
+        text = text.partition("\n## Formats by release\n")[0]
     assert not re.findall(r"(?<![\w-])(?=[a-f]*\d)(?=\d*[a-f])[0-9a-f]{7,40}(?![\w-])", text)
     assert not re.findall(r"(?i)\b(?:goals?|yardsticks?)\b|\| met \|", text)
 

@@ -114,7 +114,8 @@ def test_moves_out_of_the_cache_lose_nothing(cache: site.Site) -> None:
 
 def test_guarantees_has_a_line_for_each_difference_and_refusal() -> None:
     """Users would meet a difference that only this test knows."""
-    subjects = re.findall(r"(?m)^\| (.+?) \|", (mounted.ROOT / "docs/operate/guarantees.md").read_text())
+    page = (mounted.ROOT / "docs/reference/rules/guarantees.md").read_text()
+    subjects = re.findall(r"(?m)^\| (.+?) \|", page)
     assert {*allowed.DIFFERENCES, *allowed.REFUSALS} - {*subjects} == set()
 
 

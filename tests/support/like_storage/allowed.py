@@ -1,7 +1,7 @@
 """All that the cache may do unlike its storage: a few differences, and refusals that have a name and no effect.
 
-Each entry of the two tables is one line in docs/operate/guarantees.md, under the same subject. A wrong result, a loss
-or a leak does not belong here.
+Each entry of the two tables is one line in docs/reference/rules/guarantees.md, under the same subject. A wrong result,
+a loss or a leak does not belong here.
 """
 
 from __future__ import annotations
