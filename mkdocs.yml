@@ -94,11 +94,14 @@ nav:
       - Connect your storage:
           - Under storage: operate/under-storage.md
           - Metadata sync: operate/metadata-sync.md
+      - Manage data:
+          - Write, sync, move, delete: operate/data-sets.md
+          - See and evict what is cached: operate/cached.md
+          - Copy and move large folders: operate/copying.md
       - Make jobs faster:
           - Training and serving: operate/training.md
           - Warm the cache: operate/loading.md
           - Tuning: operate/tuning.md
-          - Copy and move folders: operate/copying.md
   - Deploy:
       - Set up a cluster:
           - Sizing: operate/sizing.md
@@ -127,6 +130,7 @@ nav:
           - Masters: operate/masters.md
           - Workers: operate/workers.md
           - Upgrade: operate/upgrade.md
+          - Uninstall: operate/uninstall.md
       - Survive failures:
           - Backup and recovery: operate/recovery.md
           - Copies of files: operate/replication.md
@@ -140,7 +144,9 @@ nav:
       - Metrics: reference/metrics.md
       - REST: reference/rest.md
       - Remote procedure calls: reference/rpcs.md
+      - Formats and feature levels: reference/formats.md
       - Rules and limits:
+          - Guarantees: reference/rules/guarantees.md
           - Security: reference/rules/security.md
           - Who may do what: reference/rules/access.md
           - Users: reference/rules/users.md
@@ -196,6 +202,7 @@ nav:
           - Servers under load: internals/overload.md
           - Leases: internals/leases.md
           - Small changes: internals/small-changes.md
+          - Lost replies and late requests: internals/lost-replies.md
           - Sessions: internals/sessions.md
           - The journal: internals/journal.md
           - Intents: internals/intents.md

@@ -124,17 +124,19 @@ def test_pandas(running: Cluster) -> None:
 @pytest.mark.skipif(spark.home() is None and not IS_CI, reason=spark.why_missing())
 def test_spark_reads_what_pandas_wrote(tmp_path: Path) -> None:
     """The cache of `up` has a read-only root, admits one user, and writes through."""
+    blocks = pages.blocks((OPERATE / "clients.md").read_text())
+    table, job_text = (block.text for block in blocks if (block.mark, block.heading) == ("python", "Spark"))
     script = tmp_path / "orders.py"
-    script.write_text(program("clients.md", "Spark"))
+    script.write_text(job_text)
     with user_in(tmp_path / "home") as user:
-        (user.home / "examples").mkdir()
-        user.up(user.home / "examples")
-        user.python(program("python-data.md", LIBRARIES))
+        (user.home / "my-bucket").mkdir()
+        user.up(user.home / "my-bucket")
+        user.python(table)
         address = f"127.0.0.1:{client_properties(user.folder)['alluxio.master.rpc.port']}"
         with spark.submitted(tmp_path / "spark", f"-Dalluxio.master.rpc.addresses={address}", script) as job:
             assert job.process.wait(SPARK_TIMEOUT_S) == 0, job.last_words()
     totals: dict[str, int] = {}
-    for part in (user.home / "examples/totals").glob("*.parquet"):
+    for part in (user.home / "my-bucket/examples/totals").glob("*.parquet"):
         totals |= read_totals(part.read_bytes())
     assert totals == {"NO": 40, "SE": 20}
 

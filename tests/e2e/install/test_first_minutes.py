@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ast
 import re
 import shlex
 import shutil
@@ -13,6 +14,7 @@ from pathlib import Path
 import pytest
 
 from pyalluxio.processes.up.host_cache import HostCache
+from tests.peer import spark
 from tests.support.e2e import mounted
 from tests.support.e2e.up import PROGRAM, TIMEOUT_S, shell_of
 from tests.support.hosts import pages
@@ -121,7 +123,7 @@ def test_readme(shell: Shell) -> None:
 def test_task_pages(shell: Shell) -> None:
     """Most readers have a cache of `up`, whose root is read-only, and whose servers are not started by hand."""
     for name, (command, printed) in EFFECTS.items():
-        blocks = pages.blocks((ROOT / f"docs/operate/{name}.md").read_text())
+        blocks = blocks_of(name)
         first = next(block for block in blocks if block.mark in ("sh", "python"))
         # The second example of training.md is for other clusters.
         wanted = [first] if name == "training" else [each for each in blocks if each.heading == first.heading]
@@ -129,11 +131,60 @@ def test_task_pages(shell: Shell) -> None:
         assert printed in shell(command), name
 
 
+def blocks_of(name: str) -> list[pages.Block]:
+    return pages.blocks((ROOT / f"docs/operate/{name}.md").read_text())
+
+
+@mounted.needs("aws")
+@mounted.needs("rsync")
+def test_pages_on_data(shell: Shell) -> None:
+    """Each command has to do to the bucket what its page says, and uninstalling must leave the files there."""
+
+    def keys_below(folder: str) -> list[str]:
+        listing = shell(f"aws s3 ls --recursive s3://my-bucket/{folder}/ || true")
+        return re.findall(rf"(?m) {folder}/(.*[^/\n])$", listing)
+
+    check_typed(shell, blocks_of("data-sets"), bool)
+    assert keys_below("sets/current") == keys_below("sets/v3") == ["2.txt", "3.txt", "4.txt"]
+    assert keys_below("sets/v2") == keys_below("sets/backup") == []
+
+    check_typed(shell, blocks_of("cached"), bool)
+    assert shell("alluxio fs ls -R -p /my-bucket") == ""
+
+    shell("echo last | alluxio fs cp -Dalluxio.user.file.writetype.default=MUST_CACHE file:///dev/stdin /my-bucket/a/b")
+    assert keys_below("a") == []
+    check_typed(shell, blocks_of("uninstall"), bool)
+    assert shell("ls -A ~/.local/state/pyalluxio; ls -d ~/my-bucket 2> /dev/null || true") == ""
+    assert (keys_below("a"), keys_below("data")) == (["b"], ["images/1.jpg"])
+
+
+@mounted.needs("aws")
+@mounted.needs("javac")
+@pytest.mark.skipif(spark.home() is None, reason=spark.why_missing())
+def test_spark_in_a_shared_cache(shell: Shell) -> None:
+    """A shared cache has no local folders, and refuses a Java client without a certificate."""
+    home, blocks = spark.home(), blocks_of("clients")
+    table, job, submit = (block for block in blocks if block.heading == "Spark")
+    shell(f"ln -s {ROOT}/docs {home}/client/*.jar .; printf %s {shlex.quote(job.text)} > orders.py")
+    shell("ip address add 10.9.0.1/32 dev lo; alluxio up s3://my-bucket --share --host 10.9.0.1")
+    steps = [
+        f"export SPARK_HOME={home}/deps SPARK_LOCAL_IP=127.0.0.1 PYTHONPATH={home}:$(echo {home}/lib/py4j-*.zip)",
+        'spark-submit() { bash $SPARK_HOME/bin/spark-submit --master "local[1]" "$@"; }',
+        *(block.text for block in blocks if block.heading == "A shared cache"),
+        f"python3 -c {shlex.quote(table.text)}",
+        submit.text,
+    ]
+    shell("\n".join(steps))
+    assert "_SUCCESS" in shell("aws s3 ls s3://my-bucket/examples/totals/")
+    totals = 'import pandas; print(dict(pandas.read_parquet("alluxio:///my-bucket/examples/totals").values.tolist()))'
+    assert ast.literal_eval(shell(f"python3 -c {shlex.quote(totals)}")) == {"NO": 40, "SE": 20}
+
+
 def test_pages_on_users(shell):
     """A shared cache has its storages below a read-only root, and their tops are closed to other users."""
 
     def block_of(name, heading):
-        blocks = pages.blocks((ROOT / f"docs/operate/{name}.md").read_text())
+        blocks = blocks_of(name)
         return next(block.text for block in blocks if (block.mark, block.heading) == ("sh", heading))
 
     def as_user(name, line):
