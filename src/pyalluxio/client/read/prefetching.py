@@ -149,12 +149,13 @@ class Prefetcher:
         for predict in list(self._predictors):
             try:
                 for guess in predict(file, reads, self._context.clock()):
-                    self._schedule(guess)
+                    self.schedule(guess)
             except Exception:  # this runs within a read, which needs no guess
                 log.exception("A predictor has failed at %s, so this client goes on without it.", file.path)
                 self._predictors[:] = [other for other in self._predictors if other is not predict]
 
-    def _schedule(self, guess: Guess) -> None:
+    def schedule(self, guess: Guess) -> None:
+        """Have a guess fetched, as far as the budget allows."""
         if isinstance(guess, GuessedRanges):
             if (watched := self._watched.get(guess.file)) is not None:
                 self.scheduler.fetch(watched, guess.ranges)
@@ -193,7 +194,7 @@ class Prefetcher:
         paths = [directory + entry.position for entry in entries if not entry.position.endswith("/")]
         self.order.add_page(page, paths, None if next_after is None else directory + next_after)
         self.scheduler.catch_up()
-        self._schedule(self.order.next_files(self._context.clock()))
+        self.schedule(self.order.next_files(self._context.clock()))
 
     # --- footers ------------------------------------------------------------------------------------------------------
 

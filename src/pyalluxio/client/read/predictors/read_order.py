@@ -317,8 +317,12 @@ class ReadOrder:
             and file not in self._whole_files
         ):
             self._whole_files.add(file)
-            self._whole_at_s.append(now_s)
-            yield self.next_files(now_s)
+            yield self.after_whole_read(now_s)
+
+    def after_whole_read(self, now_s: float) -> GuessedFiles:
+        """Take note of such a file, and return the next ones."""
+        self._whole_at_s.append(now_s)
+        return self.next_files(now_s)
 
     def next_files(self, now_s: float) -> GuessedFiles:
         """Return as many of the next files as suit the reader's pace."""
