@@ -37,5 +37,5 @@ def test_mount_points_may_have_any_name(tmp_path, monkeypatch: pytest.MonkeyPatc
     """The kernel escapes only four characters. A form feed counted as the end of a line, and no mount was found."""
     monkeypatch.setattr(mountinfo, "FILE", tmp_path / "mountinfo")
     mountinfo.FILE.write_bytes(b"7 1 0:9 / /a\\040b\x0c\xff rw shared:1 - tmpfs  rw\n")
-    assert mountinfo.read() == [("7", "0:9", "/a b\x0c\udcff", "tmpfs", "")]
+    assert mountinfo.read() == [("7", "0:9", "/a b\x0c\udcff", "tmpfs", "", False)]
     assert host_mounts.is_mount_point("/a b\x0c\udcff")

@@ -20,7 +20,7 @@ from pyalluxio.cli.ignored_options import last_values, warn
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES, LazyGroup, Place
 from pyalluxio.errors import AlluxioError, DeadlineExceeded, FailedPrecondition, InvalidArgument, NotDirectory, NotFound
-from pyalluxio.fuse.kernel import device, mount_table, options
+from pyalluxio.fuse.kernel import device, mount_table, options, shared_memory
 from pyalluxio.fuse.kernel.options import MountOptions
 from pyalluxio.processes import mount_launch, mount_supervisor
 from pyalluxio.processes.local import background, proc
@@ -84,6 +84,7 @@ def mount(invocation: Invocation, path: str, folder: str, words: tuple[str, ...]
       direct_io             do not keep file contents in this host's memory
       local_locks           flock and fcntl exclude only the programs of this mount, and cost no calls
       passthrough           with ro: programs read files of one block straight from this host's worker
+      processes=N           with ro: how many processes serve it (up to 12, by the host's cores and memory)
       max_readahead=BYTES   the kernel's read-ahead (4194304; without root 131072 at most)
       connect_timeout=S     wait for the cluster at the start (20)
       stop_timeout=S        wait for open files after SIGTERM (30)
@@ -127,7 +128,14 @@ def start(invocation: Invocation, path: str, folder: str, words: Sequence[str], 
         click.echo(f"Mounted {path} at {folder}. Log: {log_file}")
 
     def supervise(mounted: Callable[[], None]) -> None:
-        serve(mount_launch.fork_supervised(launch, wanted.connect_timeout + START_TIMEOUT_S), mounted)
+        from pyalluxio.processes import mount_group
+
+        count = mount_group.process_count(wanted)
+        kept = mount_group.create_memory(count)
+        saved_format = shared_memory.GROUP_FORMAT if count > 1 else shared_memory.FORMAT
+        serve(
+            mount_launch.fork_supervised(launch, kept, saved_format, wanted.connect_timeout + START_TIMEOUT_S), mounted
+        )
 
     if foreground:
         supervise(announce)
@@ -143,7 +151,7 @@ def _server(
     from pyalluxio.conf import text_file
     from pyalluxio.obs import log
     from pyalluxio.obs.request_id import current_request
-    from pyalluxio.processes import installation
+    from pyalluxio.processes import installation, mount_group
 
     conf = invocation.configuration("fuse").with_overrides(wanted.properties)  # they win over the defaults of paths
     log_file = Path(launch.log_file)
@@ -152,12 +160,16 @@ def _server(
 
     def serve(supervised: Supervised, mounted: Callable[[], None] | None) -> None:
         log.to_file(log_file.parent, log_file.stem, settings, installation.secrets_of(conf))
-        from pyalluxio.processes import fuse
-
         files_max = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
         resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
         current_request.set(None)
-        fuse.run(conf, launch.path, launch.folder, wanted, supervised, mounted)
+
+        def serve_as(own: Supervised, member: mount_group.Member) -> None:
+            from pyalluxio.processes import fuse  # only after the forks, since it imports gRPC
+
+            fuse.run(conf, launch.path, launch.folder, wanted, own, member, None if member.siblings.number else mounted)
+
+        mount_group.run(supervised, wanted.hang_timeout, serve_as)
 
     return serve
 

@@ -18,7 +18,7 @@ ALLOWED = frozenset({
     "ro", "rw", "noexec", "exec", "sync", "async", "dirsync", "nosymfollow", "nosuid", "nodev", *options.TIME_FLAGS,
     "allow_other", "default_permissions", "uid", "gid", "umask", "fmask", "dmask",
     "attr_timeout", "entry_timeout", "negative_timeout", "open_timeout",
-    "direct_io", "local_locks", "logs", "max_readahead", "staging_size", "whole_appends", "write_type",
+    "direct_io", "local_locks", "logs", "max_readahead", "processes", "staging_size", "whole_appends", "write_type",
     "alluxio.user.block.size.bytes.default", "alluxio.user.file.metadata.sync.interval",
     "alluxio.user.file.readtype.default", "alluxio.user.file.writetype.default",
     "alluxio.user.file.replication.durable", "alluxio.user.file.replication.max", "alluxio.user.file.replication.min",

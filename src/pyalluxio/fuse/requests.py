@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import errno
 import fcntl
 import logging
@@ -24,7 +25,7 @@ from pyalluxio.fuse.inodes.openers import for_caller
 from pyalluxio.fuse.inodes.tree import Tree
 from pyalluxio.fuse.kernel import protocol
 from pyalluxio.fuse.kernel.connection import Answering, Handler, is_unlock
-from pyalluxio.fuse.kernel.mount_table import PATH_ATTRIBUTE, PID_ATTRIBUTE, RELEASE_ATTRIBUTE
+from pyalluxio.fuse.kernel.mount_table import BUSY_ATTRIBUTE, PATH_ATTRIBUTE, PID_ATTRIBUTE, RELEASE_ATTRIBUTE
 from pyalluxio.fuse.kernel.protocol import NUMBER, TRANSFER_IN, WORD, Op, Request, names
 from pyalluxio.fuse.kernel.refusals import Refused, errno_of, is_worth_logging, stale
 from pyalluxio.fuse.kernel.shared_memory import SharedMemory
@@ -34,6 +35,7 @@ from pyalluxio.fuse.ops.locks import LockCall, Locks
 from pyalluxio.fuse.ops.metadata import Metadata, Wanted
 from pyalluxio.fuse.ops.names import Names, existing_name, new_name
 from pyalluxio.fuse.ops.room import Rooms
+from pyalluxio.fuse.read.busy_readers import BusyReaders
 from pyalluxio.fuse.read.passthrough import Passthrough
 from pyalluxio.fuse.recovery.continuation import Continuation
 from pyalluxio.fuse.recovery.interrupted import InterruptedChanges
@@ -41,7 +43,7 @@ from pyalluxio.fuse.recovery.interrupted import InterruptedChanges
 log = logging.getLogger(__name__)
 
 # Beyond the first number the kernel is asked to forget the oldest nodes. If it does not, listings add none beyond the
-# second. A node takes about 1 kB.
+# second. A node takes about 1 kB. The processes of a mount divide both numbers among them.
 NODES_WANTED, LISTED_NODES_MAX = 80_000, 100_000
 PRUNED_AT_ONCE = 1000
 _BLOCK_BYTES = 4096
@@ -58,6 +60,9 @@ _GIVING_ACCESS = frozenset({Op.OPEN, Op.CREATE, Op.SETATTR})
 _OF_OPEN_FILES = frozenset(
     {Op.READ, Op.WRITE, Op.FALLOCATE, Op.FLUSH, Op.FSYNC, Op.RELEASE, Op.READDIRPLUS, Op.RELEASEDIR} | protocol.LOCKING
 )
+_LEARN_LISTED = "learn listed entries"
+# By its name: what gives the kernel the node of a listed entry, and its inode number.
+_Listed = dict[str, tuple[bytes, int]]
 
 
 class Requests:
@@ -81,10 +86,17 @@ class Requests:
         )
         self.save = self.continuation.save
         self._rooms = Rooms(tree)
+        self.busy_readers = BusyReaders()
         self._lookups_over_limit = 0
+        self._nodes_wanted = NODES_WANTED // tree.siblings.count
+        self._listed_nodes_max = LISTED_NODES_MAX // tree.siblings.count
+        tree.siblings.handle(_LEARN_LISTED, self._learn_for_sibling)
         self._handlers = {int(op): getattr(self, f"_{op.name.lower()}", None) for op in Op}
         if tree.options.passthrough:  # also after `mount -o remount,rw`
             self._handlers[Op.CREATE] = self._handlers[Op.SETATTR] = _refuse_change
+        if tree.siblings.others:  # a change could concern the nodes of all of them
+            for op in set(Op) - _ONLY_READING - _OF_OPEN_FILES - protocol.WITHOUT_REPLY - {Op.INIT}:
+                self._handlers[op] = _refuse_change
         # The kernel admits either the mount's user alone or all users.
         self._only_users = (0, os.geteuid()) if tree.options.allow_root else ()
 
@@ -105,6 +117,7 @@ class Requests:
         handler, users = self._handlers.get(request.op), self._only_users
         if handler is None:
             return None
+        self.busy_readers.request_counts[request.op] += 1
         if users and request.uid not in users and request.op not in _OF_OPEN_FILES:
             return _refuse_user
         if request.op in _GIVING_ACCESS and self._tree.options.separates_users:
@@ -180,7 +193,11 @@ class Requests:
     async def _lookup(self, request: Request) -> bytes:
         (name,) = names(request.body, 1)
         asked_s = time.monotonic()
-        node = await self._names.look_up(self._nodes[request.node_id], existing_name(name), request.pid)
+        directory_id = request.node_id
+        parent = (
+            self._nodes[directory_id] if directory_id in self._nodes else await self._tree.folders.get(directory_id)
+        )
+        node = await self._names.look_up(parent, existing_name(name), request.pid)
         if node is None and len(name) > paths.NAME_BYTES_MAX:  # only other clients can create such a name
             raise Refused(errno.ENAMETOOLONG)
         if node is not None and node.shown_bytes is not None:
@@ -277,12 +294,16 @@ class Requests:
         node.lookups += 1
         if tree.options.negative_timeout and node.parent is not None:
             self.kernel_cache.missing.remove((node.parent.id, node.name.encode()))
-        if len(self._nodes) > NODES_WANTED:
+        if self._node_count() > self._nodes_wanted:
             self._lookups_over_limit += 1
             if self._lookups_over_limit % (PRUNED_AT_ONCE // 2) == 0:
                 tree.kernel.prune([each for each in self._nodes.take_oldest(PRUNED_AT_ONCE) if each != node.id])
         cache = self.kernel_cache
         return protocol.entry(node.id, tree.stat(node), cache.lend_name(node), cache.lend_attributes(node))
+
+    def _node_count(self) -> int:
+        """Return how many nodes this process has given to the kernel."""
+        return len(self._nodes) - len(self._tree.folders.copy_ids)
 
     # --- attributes -------------------------------------------------------------------------------------------------
 
@@ -325,7 +346,9 @@ class Requests:
     async def _getxattr(self, request: Request) -> bytes:
         (name,) = names(request.body[WORD.size :], 1)
         if name == PID_ATTRIBUTE:
-            return _sized(str(os.getpid()).encode(), request)
+            return _sized(str(self._tree.siblings.first_pid).encode(), request)
+        if name == BUSY_ATTRIBUTE:
+            return _sized(b"%d" % (0 if self._tree.siblings.others else self.busy_readers.percent), request)
         if name == RELEASE_ATTRIBUTE:
             return _sized(__version__.encode(), request)
         if name == PATH_ATTRIBUTE:
@@ -359,6 +382,8 @@ class Requests:
     async def _open(self, request: Request) -> bytes:
         (flags,) = WORD.unpack_from(request.body)
         node = self._node(request.node_id, stat.S_IFREG)
+        if self._tree.siblings.others and is_writing(flags):
+            return await _refuse_change(request)
         if self._tree.options.passthrough:
             return await (
                 _refuse_change(request) if is_writing(flags) else self._open_through(node, flags, request.pid)
@@ -377,7 +402,7 @@ class Requests:
         return handle_id
 
     def _has_locked_since(self, pid: int, known_s: float) -> bool:
-        return self.locks.has_locked_since(pid, known_s)
+        return self.locks.has_locked_since(pid, known_s) or self.kernel_cache.has_locked_elsewhere(pid, known_s)
 
     async def _open_through(self, node: Node, flags: int, pid: int) -> bytes:
         handle_id = await self._open_handle(node, flags, pid)
@@ -478,30 +503,79 @@ class Requests:
         for name, node in ((b".", directory), (b"..", directory.parent or directory))[offset:]:
             offset += 1
             reply += protocol.NO_ENTRY + protocol.directory_entry(name, node.inode, stat.S_IFDIR, offset)
-        for status in found:
-            name = status.name.encode()
-            if len(reply) + len(protocol.NO_ENTRY) + protocol.directory_entry_bytes(name) > size:
-                break
+        entries = _fitting(found, size - len(reply))
+        listed = await self._learn_listed(request, listing, entries)
+        for status in entries:
             offset += 1
-            # A key that cannot be a path has no id. Its lookup fails, so that a copy of the folder reports it.
-            kind = _UNKNOWN_KIND if is_unclear(status) or not status.file_id else kind_of(status)
-            kind = stat.S_IFLNK if status.is_link else kind
-            child = None if kind == _UNKNOWN_KIND else self._listed(listing, status)
-            known = child or directory.children.get(status.name)
-            inode = inode_number(status.origin_id) if known is None else known.inode
-            reply += protocol.NO_ENTRY if child is None else self._entry(child)
-            reply += protocol.directory_entry(name, inode, kind, offset)
+            if status.name in listed:
+                entry, inode = listed[status.name]
+            else:  # the kernel looks it up when it needs it
+                entry, inode = protocol.NO_ENTRY, self._inode_of(directory, status)
+            reply += entry + protocol.directory_entry(status.name.encode(), inode, _listed_kind(status), offset)
         listing.note_sent(start, offset - 2)
         return bytes(reply)
 
-    def _listed(self, listing: Listing, status: FileInfo) -> Node | None:
-        """Return the node of a listed entry; None if the kernel should look it up when it needs it."""
-        if not status.has_id or listing.node.changed_s > listing.asked_s or len(self._nodes) >= LISTED_NODES_MAX:
-            return None
-        node = self._nodes.learn(listing.node, status.name, Attributes.of(status), listing.asked_s)
-        if node is not None and listing.is_unchanged:
-            self._tree.keep_status(node, status, listing.asked_s)
-        return node
+    async def _learn_listed(self, request: Request, listing: Listing, entries: list[FileInfo]) -> _Listed:
+        """Give listed entries their nodes, each in the process that has its name."""
+        tree, directory, asked_s = self._tree, listing.node, listing.asked_s
+        parts = tree.by_owner(directory, [one for one in entries if one.has_id and _listed_kind(one) != _UNKNOWN_KIND])
+        own_part, listed = parts.pop(tree.siblings.number, []), {}
+        if parts:
+            facts = directory.id, asked_s, request.uid, request.gid
+            calls = (tree.siblings.ask(owner, _LEARN_LISTED, part, *facts) for owner, part in parts.items())
+            for answer in await asyncio.gather(*calls):
+                listed.update(answer)
+        return listed | self._learn(directory, own_part, asked_s, keeps_statuses=listing.is_unchanged)
+
+    async def _learn_for_sibling(
+        self, entries: list[FileInfo], directory_id: int, asked_s: float, uid: int, gid: int
+    ) -> _Listed:
+        """If the listing's reply never reaches the kernel, these nodes stay, as after a lookup that counts twice."""
+        try:
+            directory = await self._tree.folders.get(directory_id)
+        except Refused:  # it has lost its path since the page was listed
+            return {}
+        if self._tree.options.cluster_permissions and uid:
+            self._tree.show_as_owner(uid, gid)
+        listed = self._learn(directory, entries, asked_s, keeps_statuses=asked_s > self._tree.outdated_s)
+        self.continuation.save_nodes()
+        return listed
+
+    def _learn(self, directory: Node, entries: list[FileInfo], asked_s: float, *, keeps_statuses: bool) -> _Listed:
+        listed = {}
+        for status in entries:
+            may_learn = directory.changed_s <= asked_s and self._node_count() < self._listed_nodes_max
+            node = self._nodes.learn(directory, status.name, Attributes.of(status), asked_s) if may_learn else None
+            if node is not None:
+                if keeps_statuses:
+                    self._tree.keep_status(node, status, asked_s)
+                listed[status.name] = self._entry(node), node.inode
+            else:
+                listed[status.name] = protocol.NO_ENTRY, self._inode_of(directory, status)
+        return listed
+
+    def _inode_of(self, directory: Node, status: FileInfo) -> int:
+        """Return the number of a listed entry that gets no node. That of a borrowed one may be outdated."""
+        known = directory.children.get(status.name)
+        if known is None or known.id in self._tree.folders.copy_ids:
+            return inode_number(status.origin_id)
+        return known.inode
+
+
+def _fitting(entries: list[FileInfo], room_bytes: int) -> list[FileInfo]:
+    """Return as many of the first entries as a reply has room for."""
+    for index, status in enumerate(entries):
+        room_bytes -= len(protocol.NO_ENTRY) + protocol.directory_entry_bytes(status.name.encode())
+        if room_bytes < 0:
+            return entries[:index]
+    return entries
+
+
+def _listed_kind(status: FileInfo) -> int:
+    if status.is_link:
+        return stat.S_IFLNK
+    # A key that cannot be a path has no id. Its lookup fails, so that a copy of the folder reports it.
+    return _UNKNOWN_KIND if is_unclear(status) or not status.file_id else kind_of(status)
 
 
 def _only_reads(request: Request) -> bool:

@@ -82,11 +82,10 @@ class Rates:
         return {key: gain / max(WINDOW_S, now_s - began_s) for key, gain in gains if gain > 0}
 
 
-async def report_busy_loop(report: Callable[[float], None]) -> None:
-    """Until cancelled, pass on the load of this event loop after each half window in which it was high."""
+async def report_loop_load(report: Callable[[float], None]) -> None:
+    """Until cancelled, pass on the load of this event loop after each half window."""
     loop_time = LoopTime()
     while True:
         began_s = time.monotonic()
         await asyncio.sleep(WINDOW_S / 2)
-        if (share := loop_time.take() / (time.monotonic() - began_s)) >= BUSY_MIN:
-            report(min(1.0, share))
+        report(min(1.0, loop_time.take() / (time.monotonic() - began_s)))

@@ -4,6 +4,9 @@ On SIGTERM, SIGINT or SIGHUP the folder is unmounted at once, and files that are
 
 The first process of a mount mounts it. After a crash, and for an upgrade, the supervisor starts another one, which gets
 the open device instead (`mount_supervisor`).
+
+A read-only mount may run this in several processes (`mount_group`). The further ones get the device from the first,
+which alone mounts, unmounts and hands over.
 """
 
 from __future__ import annotations
@@ -18,7 +21,7 @@ import socket
 import time
 from collections.abc import Callable
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple
 
 import uvloop
 
@@ -40,11 +43,13 @@ from pyalluxio.fuse.kernel.channel import KernelChannel
 from pyalluxio.fuse.kernel.connection import Connection
 from pyalluxio.fuse.kernel.options import MountOptions
 from pyalluxio.fuse.kernel.shared_memory import SharedMemory
+from pyalluxio.fuse.read.shared_order import SharedOrders
 from pyalluxio.fuse.requests import Requests
-from pyalluxio.obs.waits import report_busy_loop
+from pyalluxio.obs.waits import BUSY_MIN, report_loop_load
 from pyalluxio.processes import mount_reports
 from pyalluxio.processes import mount_supervisor as supervisor
 from pyalluxio.processes.freed_memory import giving_back, keep_freed_memory
+from pyalluxio.processes.mount_group import ALIVE_PER_TIMEOUT, Member, wait_for_predecessor
 from pyalluxio.processes.mount_launch import Supervised
 from pyalluxio.processes.share import live_settings
 from pyalluxio.wire.auth import tls
@@ -61,7 +66,15 @@ SEND_TIMEOUT_S = 5.0
 # Of `open_timeout`. A revoked credential ends within this time everywhere else, and no server sees cached pages.
 SECURE_TIMEOUT_S = 10.0
 NAMED_FILES_MAX = 3
-ALIVE_PER_TIMEOUT = 10
+
+
+class _Turn(NamedTuple):
+    """What a process gets with which to continue a mount. The kernel's version comes only from the first process."""
+
+    descriptor: int | None
+    device_id: str | None
+    copies: dict[int, int]
+    kernel_minor: int
 
 
 def run(
@@ -70,6 +83,7 @@ def run(
     folder: str,
     options: MountOptions,
     supervised: Supervised,
+    member: Member,
     mounted: Callable[[], None] | None,
 ) -> None:
     """Serve `source`, a path or URI of the cluster, at a folder.
@@ -78,7 +92,7 @@ def run(
     """
     keep_freed_memory()
     gc.freeze()
-    uvloop.run(giving_back(_run(conf, source, folder, options, supervised, mounted)))
+    uvloop.run(giving_back(_run(conf, source, folder, options, supervised, member, mounted)))
 
 
 async def _run(
@@ -87,76 +101,117 @@ async def _run(
     folder: str,
     options: MountOptions,
     supervised: Supervised,
+    member: Member,
     mounted: Callable[[], None] | None,
 ) -> None:
     (fs, root, own_user), channel = await _connect(conf, source, options), supervised.channel
+    siblings, children = member.siblings, member.children
+    is_first = siblings.number == 0
 
     async def connect_for(user: str) -> AsyncFileSystem:
         fs = await _connect_for(conf, source, user)
         fs.context.session.continue_as(memory.secret, client_name(folder))
+        orders.attach(user, fs)
         return fs
 
-    async with fs, contextlib.aclosing(LocalUsers(connect_for)) as local_users:
+    def note_load(share: float) -> None:
+        requests.busy_readers.note_load(share)
+        if share >= BUSY_MIN:
+            fs.context.moved.busy_mount(share)
+
+    local_users = LocalUsers(connect_for)
+    orders: SharedOrders = SharedOrders(siblings, member.opens, root.path.removesuffix("/") + "/", local_users.named)
+    async with fs, contextlib.aclosing(local_users), contextlib.aclosing(orders):
         channel.settimeout(SEND_TIMEOUT_S)
-        descriptor, device_id, copies = (None, None, {}) if mounted else await _turn_to_serve(channel)
+        await children.until_prepared()
+        turn = _Turn(None, None, {}, 0) if mounted else await _turn_to_serve(channel)
         stop = asyncio.Event()
-        for number in supervisor.STOP_SIGNALS:
-            asyncio.get_running_loop().add_signal_handler(number, stop.set)
+        if is_first:
+            for number in supervisor.STOP_SIGNALS:
+                asyncio.get_running_loop().add_signal_handler(number, stop.set)
+        else:
+            wait_for_predecessor(supervised.memory)
         memory = SharedMemory(supervised.memory)
+        memory.kernel_minor = memory.kernel_minor or turn.kernel_minor
         fs.context.session.continue_as(memory.secret, client_name(folder))
         with contextlib.ExitStack() as on_failure:
-            if descriptor is None:
+            if (descriptor := turn.descriptor) is None:
                 descriptor = device.mount(source, folder, options)
                 on_failure.callback(device.unmount, folder, lazily=True)
             kernel = KernelChannel(descriptor, memory)
-            tree = Tree(fs, root, options, kernel, partial(_send_copy, channel), source, own_user)
-            tree.device = device_id
+            tree = Tree(fs, root, options, kernel, partial(_send_copy, channel), source, own_user, siblings)
+            tree.device = turn.device_id
+            orders.attach(tree.own.name, fs)
             requests = Requests(tree, memory, local_users if options.impersonate else None)
             taken = memory.take_over()
-            last_reply = await requests.continuation.restore((each.request for each in taken), copies)
+            last_reply = await requests.continuation.restore((each.request for each in taken), turn.copies)
+            await siblings.start()
+            tree.folders.renew()
             on_failure.pop_all()
-        for kept in copies.values():
+        for kept in turn.copies.values():
             os.close(kept)
-        connection = Connection(kernel, requests, memory, options.max_readahead, wants_passthrough=options.passthrough)
+        connection = Connection(
+            kernel,
+            requests,
+            memory,
+            options.max_readahead,
+            wants_passthrough=options.passthrough,
+            queue=member.queue,
+            process_count=siblings.count,
+        )
         connection.take_over(taken, last_reply)
+        children.start_dispatcher(descriptor, connection.stop_receiving)
         own = mount_table.at(folder)
         if own is not None and tree.device not in (None, own.device):  # after `umount -l`, another mount is there
             own = None
         if options.hang_timeout:
             _report_alive(channel, options.hang_timeout)
-        handing_over = asyncio.create_task(_hand_over_when_asked(channel, requests, connection))
-        watching = asyncio.create_task(report_busy_loop(fs.context.moved.busy_mount))
-        reporting = asyncio.create_task(mount_reports.report_own(fs.context.master, folder))
-        following = asyncio.create_task(live_settings.follow(conf, fs.context.override, is_started_by_user=True))
+        tasks = [
+            asyncio.create_task(report_loop_load(note_load)),
+            asyncio.create_task(live_settings.follow(conf, fs.context.override, is_started_by_user=True)),
+        ]
+        if is_first:
+            tasks.append(asyncio.create_task(_hand_over_when_asked(channel, requests, connection)))
+            tasks.append(asyncio.create_task(mount_reports.report_own(fs.context.master, folder)))
+        else:
+            tasks.append(asyncio.create_task(_end_when_asked(channel, connection)))
         try:
-            async with asyncio.timeout(KERNEL_TIMEOUT_S):
+            # After a crash the supervisor has the deadline. An error here would unmount the folder.
+            async with asyncio.timeout(KERNEL_TIMEOUT_S if mounted else None):
                 await connection.started
-            if mounted is None:
-                log.info("Process %d of pyalluxio %s continues the mount at %s", os.getpid(), __version__, folder)
-                supervisor.send(channel, "ready")
-            else:
-                if own is not None:
+                if mounted is not None and own is not None:
                     tree.device = own.device
                     device.set_read_ahead(own, options.max_readahead)
-                log.info("%s is mounted at %s (pid %d)", source, folder, os.getpid())
+                await children.start_servers(descriptor, tree.device or "", memory.kernel_minor)
+            several = f", as the first of {siblings.count} processes" if siblings.others else ""
+            if mounted is not None:
+                log.info("%s is mounted at %s (pid %d%s)", source, folder, os.getpid(), several)
                 supervisor.send(channel, "ready", (descriptor,), device=tree.device or "")
                 mounted()
+            else:
+                if is_first:
+                    name = f"Process {os.getpid()} of pyalluxio {__version__}"
+                    log.info("%s continues the mount at %s%s", name, folder, several)
+                supervisor.send(channel, "ready")
             waits = [asyncio.create_task(event.wait()) for event in (stop, connection.ended)]
             await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
         finally:
-            handing_over.cancel()
-            watching.cancel()
-            reporting.cancel()
-            following.cancel()
+            for task in tasks:
+                task.cancel()
             is_unused = False  # an unmount by others may have been forced
             unmounted_s = time.monotonic() if connection.ended.is_set() else None
-            if not connection.ended.is_set():
+            if is_first and not connection.ended.is_set():
                 await _unmount(own, connection, options.stop_timeout)
                 is_unused = connection.ended.is_set()
+            children.stop()
             await connection.close(CLOSE_TIMEOUT_S)
             with contextlib.suppress(TimeoutError):
                 await wait_for(requests.close(is_unused=is_unused, unmounted_s=unmounted_s), CLOSE_TIMEOUT_S)
-            log.info("%s is unmounted", folder)
+            with contextlib.suppress(TimeoutError):
+                await wait_for(children.until_ended(), CLOSE_TIMEOUT_S)
+            siblings.close()
+            if is_first:
+                log.info("%s is unmounted", folder)
 
 
 async def _connect(conf: Configuration, source: str, options: MountOptions) -> tuple[AsyncFileSystem, FileInfo, str]:
@@ -248,15 +303,21 @@ def _send_copy(channel: socket.socket, number: int, descriptor: int | None) -> b
     return supervisor.send(channel, "copy", () if descriptor is None else (descriptor,), number=number)
 
 
-async def _turn_to_serve(channel: socket.socket) -> tuple[int, str, dict[int, int]]:
-    """Return the device's descriptor and id, and the kept copies, once the process before this one has ended."""
+async def _turn_to_serve(channel: socket.socket) -> _Turn:
+    """Wait until the process before this one has ended."""
     supervisor.send(channel, "prepared")
     copies = {}
     while (message := await _message(channel))["kind"] == "copy":
         copies[message["number"]] = message["descriptors"][0]
     if message["kind"] != "go":
         raise Unavailable("The mount's supervisor has ended. Mount again.")
-    return message["descriptors"][0], message["device"], copies
+    return _Turn(message["descriptors"][0], message["device"], copies, message.get("kernel_minor", 0))
+
+
+async def _end_when_asked(channel: socket.socket, connection: Connection) -> None:
+    """Let a further process end with the mount. The first one sends it no other message."""
+    await _message(channel)
+    connection.stop_receiving()
 
 
 async def _hand_over(requests: Requests, connection: Connection, *, is_forced: bool) -> str:

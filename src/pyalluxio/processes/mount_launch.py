@@ -43,21 +43,24 @@ class Launch(NamedTuple):
 
 
 class Supervised(NamedTuple):
-    """What a serving process has of its supervisor: a channel to it, and the descriptors of the `SharedMemory`."""
+    """What a serving process has of its supervisor: a channel to it, and the descriptors that outlive a crash."""
 
     channel: socket.socket
     memory: Sequence[int]
 
 
-def fork_supervised(launch: Launch, start_timeout_s: float) -> Supervised:
-    """Turn this process into the supervisor, and return in its child. The caller must not have imported gRPC."""
+def fork_supervised(launch: Launch, kept: Sequence[int], saved_format: int, start_timeout_s: float) -> Supervised:
+    """Turn this process into the supervisor, and return in its child. The caller must not have imported gRPC.
+
+    kept  the descriptors that it passes to each new process
+    """
     for name in _OF_CONFIGURATION:
         if os.environ.get(name):
             os.environ[name] = str(Path(os.environ[name]).absolute())
     program, script = _this_program(), str(Path(supervisor.__file__).absolute())
     os.chdir("/")  # or the processes would keep the user's folder from being unmounted
-    memory = [system_calls.memfd_create(_LAUNCH), *shared_memory.create()]
-    os.write(memory[0], json.dumps({"format": shared_memory.FORMAT, **launch._asdict()}).encode())
+    memory = [system_calls.memfd_create(_LAUNCH), *kept]
+    os.write(memory[0], json.dumps({"format": saved_format, **launch._asdict()}).encode())
     ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
     for stream in (sys.stdout, sys.stderr):
         stream.flush()
@@ -81,15 +84,21 @@ def read_launch(descriptor: int) -> Launch:
     return Launch(*(saved[name] for name in Launch._fields))
 
 
+def launch_of(process: proc.Identity) -> Launch | None:
+    """Return what a supervisor was started with; None if this user or this version cannot read it."""
+    if (file := _memory_file_of(process.pid, _LAUNCH)) is not None:
+        with contextlib.suppress(AlluxioError, OSError), file.open("rb") as opened:
+            return read_launch(opened.fileno())
+    return None
+
+
 def masters_of(pid: int) -> list[str]:
     """Return the masters that a serving process is configured for; none if this user cannot find that out."""
     import psutil
 
-    if (parent := supervisor_of(pid)) is None or (file := _memory_file_of(parent.pid, _LAUNCH)) is None:
+    if (parent := supervisor_of(pid)) is None or (launch := launch_of(parent)) is None:
         return []
     try:
-        with file.open("rb") as opened:
-            launch = read_launch(opened.fileno())
         configuration = conf.load("fuse", launch.overrides, psutil.Process(parent.pid).environ(), check=False)
         return master_rpc_addresses(configuration, paths.authority(launch.path))
     except (AlluxioError, OSError, psutil.Error):

@@ -85,6 +85,11 @@ def posted(mailbox: int, offset: int) -> Message:
         return {}
 
 
+def ending(pid: int, code: int) -> str:
+    """Return the sentence about a process that has ended with this code, or by the signal with its negative."""
+    return f"Process {pid} ended with " + (f"signal {-code}." if code < 0 else f"exit code {code}.")
+
+
 class _Failed(Exception):
     """A new process does not serve; the text says why."""
 
@@ -116,8 +121,7 @@ class _Process:
         self.wait()
 
     def ending(self) -> str:
-        code = self.wait()
-        return f"Process {self.pid} ended with " + (f"signal {-code}." if code < 0 else f"exit code {code}.")
+        return ending(self.pid, self.wait())
 
 
 class _Supervisor:
@@ -278,6 +282,14 @@ class _Supervisor:
         self._serving = process
         if self._is_stopping:
             process.signal(signal.SIGTERM)
+        self._collect_orphans()
+
+    def _collect_orphans(self) -> None:
+        """As the first process of a container, the supervisor inherits the children of those that have ended."""
+        while (ended := os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)) is not None:
+            if ended.si_pid == self._serving.pid:
+                return
+            os.waitpid(ended.si_pid, 0)
 
     def _spawn(self, program: Message, flags: list[str]) -> _Process:
         ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)

@@ -22,6 +22,7 @@ class MountInfo(NamedTuple):
     point: str
     kind: str  # `ext4`, `nfs4`, `fuse.alluxio`, …
     source: str
+    is_read_only: bool = False  # the file system, and not only this view of it
 
 
 def read() -> list[MountInfo]:
@@ -36,7 +37,8 @@ def parse(table: bytes) -> list[MountInfo]:
         fields = line.split(" ")
         separator = fields.index("-", 6)  # it follows any number of optional fields
         kind, source = fields[separator + 1 : separator + 3]
-        mounts.append(MountInfo(fields[0], fields[2], _unescaped(fields[4]), kind, _unescaped(source)))
+        is_read_only = fields[-1].partition(",")[0] == "ro"
+        mounts.append(MountInfo(fields[0], fields[2], _unescaped(fields[4]), kind, _unescaped(source), is_read_only))
     return mounts
 
 

@@ -12,6 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any, NamedTuple
 
 import grpc
+import psutil
 import pytest
 
 from pyalluxio import FileSystem
@@ -176,7 +177,7 @@ def test_a_read_only_volume_with_the_token_of_a_secret(site: Site) -> None:
 
     def publish(_: int) -> str:
         try:
-            node.publish("c", "/models", jwt=site.jwt(), secrets=secrets, flags=["rw"], readonly=True)
+            node.publish("c", "/models", jwt=site.jwt(), secrets=secrets, flags=["rw", "processes=2"], readonly=True)
         except grpc.RpcError as error:
             return str(error.code().name)
         return "OK"
@@ -188,6 +189,14 @@ def test_a_read_only_volume_with_the_token_of_a_secret(site: Site) -> None:
     site.root.set_attribute("/models/of-ann", owner="ann")
     output = node.run_pod("c", "cat /mnt/of-ann; ! cat /mnt/private; touch /mnt/new", code=1)
     assert output.startswith("hers") and "Permission denied" in output and "Read-only file system" in output
+    (request,) = (file for file in node.state.glob("*/request") if "processes=2" in file.read_text())
+    family = psutil.Process().children(recursive=True)  # the mount knows only its ids in the mounter's container
+    of_mount = [
+        each for each in family if str(request.with_name("mount")) in (each.as_dict(["cmdline"])["cmdline"] or ())
+    ]
+    assert len(of_mount) == 3
+    of_mount[-1].kill()
+    assert node.run_pod("c", "sha256sum < /mnt/model").startswith(hashlib.sha256(MODEL).hexdigest())
     node.unpublish("c")
 
 

@@ -74,6 +74,16 @@ def test_what_one_user_has_cached_stays_private(shared: Shared) -> None:
     assert shared.run(BOB, "cat own") == "secret\n"
 
 
+def test_each_process_of_a_read_only_mount_keeps_users_apart(shared: Shared) -> None:
+    """A listing gives nodes to other processes than its own, and these borrow the folder without asking the cluster."""
+    names = [f"spread/{number}" for number in range(8)]
+    shared.run(ANN, f"mkdir -m 700 spread; echo secret | tee {' '.join(names)}")
+    other = shared._replace(folder=shared.host.mount("ro,processes=2,impersonate,umask=000", "/all").folder)
+    assert other.run(ANN, "cat spread/*") == "secret\n" * len(names)
+    for program in ("cat", "stat"):
+        assert other.run(BOB, f"{program} {' '.join(names)}", code=1).count("Permission denied") == len(names)
+
+
 def test_extended_attributes_need_read_permission(shared: Shared) -> None:
     """The mount keeps one status for all users. One who only writes cannot copy them to the next version."""
     shared.root.write_bytes("/all/box", b"first", mode=0o622, write_type="MUST_CACHE")

@@ -45,8 +45,8 @@ def test_release_0_3_cannot_continue_a_new_mount() -> None:
 
 def test_another_format_is_refused_before_the_old_process_ends() -> None:
     with os.fdopen(system_calls.memfd_create("launch"), "wb", buffering=0) as launch:
-        launch.write(json.dumps({"format": 4}).encode())
-        with pytest.raises(FailedPrecondition, match="has format 4, .* reads formats 1 to 3"):
+        launch.write(json.dumps({"format": 5}).encode())
+        with pytest.raises(FailedPrecondition, match="has format 5, .* reads formats 1 to 4"):
             mount_launch.read_launch(launch.fileno())
 
 

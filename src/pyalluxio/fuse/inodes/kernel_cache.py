@@ -10,6 +10,8 @@ whose length the kernel may have wrong (`Node.was_resized`).
 
 A thread renews a known name without the directory's lock, whenever it next runs after the reply. That can undo an
 expiry. So the name that each thread has renewed last is compared with the cluster, and removed if it is wrong.
+
+If the mount has several processes, each has lent its own names. So a grant waits until all have taken them back.
 """
 
 from __future__ import annotations
@@ -25,12 +27,15 @@ from pyalluxio.errors import AlluxioError
 from pyalluxio.fuse.inodes.missing_names import KERNEL_LAG_S, MissingNames, Name
 from pyalluxio.fuse.inodes.nodes import Node
 from pyalluxio.fuse.inodes.tree import Tree
+from pyalluxio.fuse.kernel import callers
 from pyalluxio.fuse.kernel.refusals import Refused
 from pyalluxio.runtime.bounded_map import BoundedMap
 
 RETRY_S = 0.2
 # The last renewals of so many threads are kept, each for so long beyond the timeouts.
 RENEWALS_MAX, RENEWAL_LAG_S = 256, 30.0
+HOLDERS_MAX = 256
+_OUTDATED = "outdated by a lock"
 
 
 class KernelCache:
@@ -40,6 +45,8 @@ class KernelCache:
         self._tree = tree
         self.missing = MissingNames(tree.options.negative_timeout)
         self._renewals: BoundedMap[int, tuple[Node, float]] = BoundedMap(RENEWALS_MAX)  # by thread
+        self._holders: BoundedMap[int, float] = BoundedMap(HOLDERS_MAX)  # in other processes, with `outdated_s`
+        tree.siblings.handle(_OUTDATED, self._follow_grant)
         options = tree.options
         self._longest_s = KERNEL_LAG_S + max(
             options.attr_timeout, options.entry_timeout, options.negative_timeout, options.open_timeout
@@ -80,8 +87,26 @@ class KernelCache:
         if age_s < self._longest_s:
             OwnChanges.record()
 
-    async def drop_outdated(self) -> None:
-        """Make the kernel forget what is older than that change. It first waits for changes in these directories."""
+    async def drop_outdated(self, holder_pids: Sequence[int] = ()) -> None:
+        """Make the kernel forget what is older than that change. It first waits for changes in these directories.
+
+        holder_pids  the programs that have got the lock
+        """
+        siblings, outdated_s = self._tree.siblings, self._tree.outdated_s
+        await self._drop_own()
+        await asyncio.gather(*(siblings.ask(other, _OUTDATED, outdated_s, holder_pids) for other in siblings.others))
+
+    def has_locked_elsewhere(self, pid: int, known_s: float) -> bool:
+        """Like `Locks.has_locked_since`, for the locks that other processes of the mount have granted."""
+        holders = [holder for holder, outdated_s in self._holders.items() if known_s <= outdated_s]
+        return bool(holders) and any(map(callers.descends_from(pid), holders))
+
+    async def _follow_grant(self, outdated_s: float, holder_pids: Sequence[int]) -> None:
+        self.note_change(monotonic() - outdated_s)
+        self._holders.update(dict.fromkeys(holder_pids, outdated_s))
+        await self._drop_own()
+
+    async def _drop_own(self) -> None:
         tree, missing, now_s = self._tree, self.missing, monotonic()
         since_s = now_s - self._longest_s - RENEWAL_LAG_S
         renewed = {node for node, replied_s in self._renewals.values() if replied_s > since_s}

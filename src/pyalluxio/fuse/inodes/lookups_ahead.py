@@ -10,6 +10,7 @@ Rule 2: a page is twice as long as the part of the last one that was used. If ha
 Rule 3: a page only saves calls. It answers each name at most once, never says that a name is missing, and is void after
         its age or any change by this process.
 Rule 4: a page gives its files inodes, so a run starts again at each object that a worker owns.
+Rule 5: in a mount with several processes, one requests the page, and each gets the part with its own names.
 
 Reads no clock.
 """
@@ -70,6 +71,12 @@ class LookupsAhead:
         self._runs[directory.id] = run
         return run if run.length >= RUN_MIN else None
 
+    def adopt(self, directory_id: int, after: str, page: list[FileInfo], asked_s: float) -> None:
+        """Go on with the run of another process, which has listed the names after one."""
+        run = self._runs[directory_id] = Run()
+        run.last_name, run.length = after, RUN_MIN
+        run.take_page(page, asked_s, OwnChanges.latest)
+
     def end_run(self, directory: Node) -> None:
         """Apply rule 4."""
         self._runs.pop(directory.id, None)
@@ -82,9 +89,9 @@ class LookupsAhead:
         run.used_entries += 1  # only once, since a name that does not rise starts another run
         return kept
 
-    def entries_to_request(self, run: Run) -> int:
+    def entries_to_request(self, run: Run, process_count: int = 1) -> int:
         """Return how many entries should be listed after a lookup that the page has not answered; 0 for none."""
         if run.used_entries < run.page_entries * USED_SHARE_MIN:
             run.take_page([])
             return 0
-        return min(max(2 * run.used_entries, PAGE_ENTRIES_MIN), PAGE_ENTRIES_MAX)
+        return min(max(2 * run.used_entries, PAGE_ENTRIES_MIN) * process_count, PAGE_ENTRIES_MAX)

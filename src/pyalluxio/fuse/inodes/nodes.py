@@ -21,7 +21,7 @@ from __future__ import annotations
 
 import math
 import stat
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from itertools import count, islice
 
 from pyalluxio import path as paths
@@ -158,10 +158,20 @@ class Node:
 class Nodes:
     """All nodes of one mount, oldest first. A node stays until the kernel has forgotten and closed it.
 
-    unsaved  the nodes that have changed in a way that the mount's next process has to know; see `continuation`
+    unsaved         the nodes that have changed in a way that the mount's next process has to know; see `continuation`
+    on_folder_gone  is called with each directory that loses its name
     """
 
-    def __init__(self, root_path: str, root: Attributes, now_s: float, *, only_kernel_checks: bool = False) -> None:
+    def __init__(
+        self,
+        root_path: str,
+        root: Attributes,
+        now_s: float,
+        *,
+        only_kernel_checks: bool = False,
+        on_folder_gone: Callable[[Node], None] = lambda _: None,
+    ) -> None:
+        self._on_folder_gone = on_folder_gone
         self._only_kernel_checks = only_kernel_checks
         self.unsaved: set[Node] = set()
         self.root = Node(ROOT_ID, root, now_s, self.unsaved)
@@ -375,6 +385,7 @@ class Nodes:
                 self._former[node.parent, node.name] = node
         if node.parent is not None and node.attributes.kind == stat.S_IFDIR:
             self._prefixes.clear()
+            self._on_folder_gone(node)
         node.parent = None
         self.unsaved.add(node)
 

@@ -29,6 +29,7 @@ from pyalluxio.concurrency.shielding import quiet_task, shield, wait_for_event
 from pyalluxio.errors import AlluxioError, NotDirectory, NotFound
 from pyalluxio.fuse.inodes import owners
 from pyalluxio.fuse.inodes.attributes import GID, UID, Attributes
+from pyalluxio.fuse.inodes.borrowed_folders import BorrowedFolders
 from pyalluxio.fuse.inodes.copies import Copies, SendCopy
 from pyalluxio.fuse.inodes.early_opens import EarlyOpens
 from pyalluxio.fuse.inodes.linked_folders import FOLLOWED
@@ -45,6 +46,8 @@ from pyalluxio.fuse.kernel.device import read_ahead_bytes
 from pyalluxio.fuse.kernel.options import MountOptions
 from pyalluxio.fuse.kernel.protocol import TRANSFER_BYTES_MAX, Stat
 from pyalluxio.fuse.kernel.refusals import Refused, stale
+from pyalluxio.fuse.kernel.routing import owner_of_name
+from pyalluxio.fuse.kernel.siblings import Siblings
 from pyalluxio.fuse.rules.logs import Mark
 from pyalluxio.fuse.rules.versions import NO_FILE_ID
 from pyalluxio.wire.blocks.read_frames import DATA_BYTES_MAX
@@ -61,6 +64,7 @@ FOLDER_LAG_S = 0.5
 READ_BUFFER_BYTES = 32 << 10
 # Root may raise the kernel's read-ahead while the mount runs.
 READ_AHEAD_VALID_S = 1.0
+_PAGE_AHEAD = "page ahead"
 
 
 class Tree:
@@ -75,6 +79,7 @@ class Tree:
         send_copy: SendCopy,
         source: str = "",
         user: str = "",
+        siblings: Siblings | None = None,
     ) -> None:
         """source  the path or URI of `root` as the user has named it
         user    of `fs`, if that is not the name with which it logs in
@@ -83,7 +88,16 @@ class Tree:
         self.options = options
         self.kernel = kernel
         self.source = source or root.path
-        self.nodes = Nodes(root.path, Attributes.of(root), monotonic(), only_kernel_checks=options.only_kernel_checks)
+        self.siblings = siblings or Siblings()
+        self.siblings.handle(_PAGE_AHEAD, self._adopt_page)
+        self.nodes = Nodes(
+            root.path,
+            Attributes.of(root),
+            monotonic(),
+            only_kernel_checks=options.only_kernel_checks,
+            on_folder_gone=lambda directory: self.folders.note_gone(directory),
+        )
+        self.folders: BorrowedFolders = BorrowedFolders(self.nodes, self.siblings)
         self.copies = Copies(self.nodes, send_copy)
         self._statuses = StatusCache(options.open_timeout)
         self._permissions_changed_s = -math.inf  # of a directory, through this mount
@@ -280,14 +294,28 @@ class Tree:
         return node
 
     async def _read_ahead(self, run: Run, parent: Node, name: str) -> None:
-        if not (count := self._ahead.entries_to_request(run)):
+        if not (count := self._ahead.entries_to_request(run, self.siblings.count)):
             return
         asked_s, own_change, path = monotonic(), OwnChanges.latest, self.nodes.path(parent)
         try:
             page, _, _ = await self.fs.list_status_partial(path, batch_size=count, start_after=name)
         except AlluxioError:  # each lookup reports its own error
             page = []
-        run.take_page([status for status in page if status.path != path], asked_s, own_change)
+        parts = self.by_owner(parent, [status for status in page if status.path != path])
+        run.take_page(parts.pop(self.siblings.number, []), asked_s, own_change)
+        for owner, part in parts.items():
+            self.siblings.hint(owner, _PAGE_AHEAD, parent.id, name, part, asked_s)
+
+    def _adopt_page(self, directory_id: int, after: str, page: list[FileInfo], asked_s: float) -> None:
+        if asked_s > self.outdated_s:
+            self._ahead.adopt(directory_id, after, page, asked_s)
+
+    def by_owner(self, directory: Node, entries: list[FileInfo]) -> dict[int, list[FileInfo]]:
+        """Return entries of a directory by the numbers of the processes that have their names."""
+        parts: dict[int, list[FileInfo]] = {}
+        for status in entries:
+            parts.setdefault(owner_of_name(directory.id, status.name.encode(), self.siblings.count), []).append(status)
+        return parts
 
     def status_to_open(self, node: Node) -> FileInfo | None:
         """Return the status with which a file may be opened for reading; None if the cluster has to be asked."""

@@ -16,6 +16,8 @@ A caller that is alive repeats the call, and what becomes of the first one has t
 - A change of a name goes on, and its repetition gets its result: see `interrupted`.
 
 A request stays in the `shared_memory` from its read until its reply, so that the next process can answer it.
+
+In a mount with several processes, the requests come from a queue of the `dispatcher` in place of the device.
 """
 
 from __future__ import annotations
@@ -40,7 +42,7 @@ from pyalluxio.fuse.kernel.shared_memory import REQUESTS_MAX, SharedMemory, Take
 
 log = logging.getLogger(__name__)
 
-# Read-ahead and releases. Every other request has a thread waiting for it, which bounds their number.
+# Read-ahead and releases, for each process. Every other request has a thread waiting for it, which bounds their number.
 BACKGROUND_REQUESTS_MAX = 64
 RECEIVED_AT_ONCE = 32
 IDLE_TASKS_MAX = 64
@@ -108,7 +110,13 @@ class Connection:
         read_ahead_bytes: int,
         *,
         wants_passthrough: bool = False,
+        queue: int | None = None,
+        process_count: int = 1,
     ) -> None:
+        self._source = kernel.descriptor if queue is None else queue
+        self._is_queued = queue is not None
+        self._latest_id: int = IN_HEADER.unpack_from(memory.inbox)[2]  # also that of the process before
+        self._background_max = BACKGROUND_REQUESTS_MAX * process_count
         self._wants_passthrough = wants_passthrough
         self._memory = memory
         self._kernel = kernel
@@ -123,10 +131,10 @@ class Connection:
         if memory.kernel_minor:
             self.started.set_result(None)
         self.ended = asyncio.Event()
-        os.set_blocking(kernel.descriptor, False)
+        os.set_blocking(self._source, False)
         self._waiting = select.poll()
-        self._waiting.register(kernel.descriptor, select.POLLIN)
-        self._loop.add_reader(kernel.descriptor, self._receive)
+        self._waiting.register(self._source, select.POLLIN)
+        self._loop.add_reader(self._source, self._receive)
 
     @property
     def is_changing(self) -> bool:
@@ -136,12 +144,12 @@ class Connection:
     @contextlib.contextmanager
     def paused(self) -> Iterator[None]:
         """Take no further requests in the block; they wait in the kernel."""
-        self._loop.remove_reader(self._kernel.descriptor)
+        self._loop.remove_reader(self._source)
         try:
             yield
         finally:
             if not self.ended.is_set():
-                self._loop.add_reader(self._kernel.descriptor, self._receive)
+                self._loop.add_reader(self._source, self._receive)
 
     def take_over(self, taken: Sequence[Taken], last_reply: Reply | None) -> None:
         """Answer the requests that earlier processes have left. The last one may have ended before its last reply."""
@@ -162,7 +170,7 @@ class Connection:
 
     async def close(self, timeout_s: float) -> None:
         """Give the running requests this long, then disconnect; programs with open files get ENOTCONN."""
-        self._stop_receiving()
+        self.stop_receiving()
         tasks = [task for _, task in self._running.values()]
         if tasks:
             await asyncio.wait(tasks, timeout=timeout_s)
@@ -179,18 +187,22 @@ class Connection:
 
     def _receive_one(self) -> None:
         try:
-            length = os.readv(self._kernel.descriptor, [self._buffer])
+            length = os.readv(self._source, [self._buffer])
         except (BlockingIOError, FileNotFoundError):  # the latter: the request was withdrawn
             return
         except OSError as error:
             if error.errno != errno.ENODEV:
                 log.error("Cannot read requests from the kernel: %s", error)
-            self._stop_receiving()
+            self.stop_receiving()
             return
         if length < IN_HEADER.size:  # the rest of the buffer has an earlier request
             log.warning("A request of %d bytes is ignored: its header needs %d.", length, IN_HEADER.size)
             return
         stated_length, op, request_id, node_id, uid, gid, pid = IN_HEADER.unpack_from(self._buffer)
+        if self._is_queued and request_id == self._latest_id and op not in WITHOUT_REPLY:  # see `dispatcher`
+            self._memory.clear_inbox()
+            return
+        self._latest_id = request_id
         if op not in _KNOWN:  # the kernel has its own fallback. It asks again only for IOCTL, as in each isatty(3)
             self._kernel.write_reply(request_id, b"", -errno.ENOSYS)
             self._memory.clear_inbox()
@@ -228,9 +240,10 @@ class Connection:
         if request.op not in WITHOUT_REPLY:
             self._send(request.id, -errno.EINVAL)
 
-    def _stop_receiving(self) -> None:
+    def stop_receiving(self) -> None:
+        """Take no further requests, since the folder is unmounted or the mount ends."""
         if not self.ended.is_set():
-            self._loop.remove_reader(self._kernel.descriptor)
+            self._loop.remove_reader(self._source)
             self.ended.set()
         while self._idle:
             self._idle.pop()[0].cancel()
@@ -358,7 +371,7 @@ class Connection:
         features = offered & (sum(Feature) | protocol.MORE_FEATURES * self._wants_passthrough)
         reply = protocol.INIT_OUT.pack(
             *(protocol.MAJOR, min(minor, protocol.MINOR), self._read_ahead_bytes, features),
-            *(BACKGROUND_REQUESTS_MAX, BACKGROUND_REQUESTS_MAX * 3 // 4, protocol.TRANSFER_BYTES_MAX, 1),
+            *(self._background_max, self._background_max * 3 // 4, protocol.TRANSFER_BYTES_MAX, 1),
             protocol.TRANSFER_BYTES_MAX // os.sysconf("SC_PAGE_SIZE"),
             *((protocol.PASSTHROUGH_FEATURE, 1) if features & protocol.MORE_FEATURES else (0, 0)),
         )

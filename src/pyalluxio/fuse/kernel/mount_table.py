@@ -19,6 +19,8 @@ PID_ATTRIBUTE = b"system.alluxio.pid"
 PATH_ATTRIBUTE = b"system.alluxio.path"
 # And this one with its version, from 0.7 on.
 RELEASE_ATTRIBUTE = b"system.alluxio.release"
+# And this one with the percentage of the last seconds in which readers kept its only process busy; 0 if that was low.
+BUSY_ATTRIBUTE = b"system.alluxio.busy"
 ANSWER_TIMEOUT_S = 5.0
 # The target of a link that stands in for a folder (`mount_point.py`). Linux keeps it, always empty, for old programs.
 PLACEHOLDER = "/proc/tty/ldisc"
@@ -37,6 +39,11 @@ class Mount(NamedTuple):
 def mounts() -> list[Mount]:
     """Return the mounts of clusters, the oldest first."""
     return [Mount(each.source, each.point, each.device) for each in mountinfo.read() if each.kind == TYPE]
+
+
+def read_only_count() -> int:
+    """Return how many read-only mounts of clusters this process sees. One that is bound to several folders is one."""
+    return len({each.device for each in mountinfo.read() if each.kind == TYPE and each.is_read_only})
 
 
 def at(folder: str) -> Mount | None:

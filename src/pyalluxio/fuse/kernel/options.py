@@ -11,6 +11,7 @@ from difflib import get_close_matches
 
 from pyalluxio.conf.values import parse_size_bytes
 from pyalluxio.errors import InvalidArgument
+from pyalluxio.fuse.kernel.routing import PROCESSES_MAX
 
 # Options of mount(8) that the kernel applies, with their bits in <sys/mount.h>; and the words that undo them.
 KERNEL_FLAGS = {
@@ -76,6 +77,7 @@ class MountOptions:
     stop_timeout: float = 30.0
     hang_timeout: float = 60.0
     max_readahead: int = 4 << 20
+    processes: int | None = None
     uid: int | None = None
     gid: int | None = None
     umask: int | None = None
@@ -181,11 +183,22 @@ def without_effect(texts: Iterable[str]) -> Iterator[str]:
     for stronger, weaker in _OVERRULED.items():
         for name in sorted(names.intersection(weaker)) if names.issuperset(stronger) else ():
             yield f"The mount option {name} has no effect beside {' and '.join(stronger)}."
+    if "processes" in names and "ro" not in names:
+        yield "The mount option processes has no effect without ro."
 
 
 def properties_in(texts: Iterable[str]) -> list[str]:
     """Return the names of the properties among options."""
     return [word.partition("=")[0] for word in _words(texts) if word.startswith("alluxio.")]
+
+
+def for_reading(texts: Iterable[str]) -> str:
+    """Return the options of a read-only mount that is like one with these. Properties are left out: some are secret."""
+    left_out = ("ro", "rw", "processes", *_OVERRULED["ro",])
+    kept = (
+        word for word in _words(texts) if word.partition("=")[0] not in left_out and not word.startswith("alluxio.")
+    )
+    return ",".join(["ro", *kept])
 
 
 def _words(texts: Iterable[str]) -> Iterator[str]:
@@ -223,6 +236,12 @@ def _number(text: str) -> int:
     if not 0 <= (number := int(text)) < (1 << 32) - 1:
         raise ValueError(text)
     return number
+
+
+def _process_count(text: str) -> int:
+    if not 1 <= (count := int(text)) <= PROCESSES_MAX:
+        raise ValueError(text)
+    return count
 
 
 def _size(text: str) -> int:
@@ -264,6 +283,7 @@ _VALUES: dict[str, tuple[Callable[[str], object], str]] = {
     **dict.fromkeys(("staging", "conf", "log"), (_absolute, "the absolute path of a local folder")),
     **dict.fromkeys(("umask", "fmask", "dmask"), (_mask, "an octal number up to 777, such as 022")),
     "hang_timeout": (_zero_or_a_second_at_least, "at least 1 second, or 0 for no limit"),
+    "processes": (_process_count, f"a number from 1 to {PROCESSES_MAX}"),
     "fsname": (_name, f"a name of 1 to {_FSNAME_BYTES_MAX} bytes"),
     "logs": (_patterns, "patterns with colons between them, such as *.log:*.out"),
     "staging_size": (_size, "a size, such as 100GB"),

@@ -29,6 +29,8 @@ from pyalluxio.runtime import system_calls
 # Format 2 has the same layout. But its kernel leaves the umask to the mount, which a process of format 1 would ignore.
 # With format 3 the kernel also sends the locks of fcntl(2), which an earlier process would take for those of flock(2).
 FORMAT = 3
+# The launch of a mount with several processes. Each has memory of format 3, but an earlier version would serve one.
+GROUP_FORMAT = 4
 REQUESTS_MAX = 32_768
 LONG_BODIES_MAX = 64
 # The log is replaced by a snapshot when it has grown by its first record's size, and by this much.
@@ -62,9 +64,9 @@ def create() -> list[int]:
 
 def require_format(found: int) -> None:
     """Raise FailedPrecondition if this version cannot continue a mount."""
-    if not 1 <= found <= FORMAT:
+    if not 1 <= found <= GROUP_FORMAT:
         raise FailedPrecondition(
-            f"The mount's state has format {found}, and this version of pyalluxio reads formats 1 to {FORMAT}. "
+            f"The mount's state has format {found}, and this version of pyalluxio reads formats 1 to {GROUP_FORMAT}. "
             "Unmount the folder, and mount it again."
         )
 

@@ -86,7 +86,8 @@ class Listing:
             self._page = [status for status in page if len(status.name.encode()) <= NAME_BYTES_MAX]
             self._name_before, self._last_name = self._last_name, page[-1].name if page else None
             self._has_more, self.asked_s = has_more and bool(page), asked_s
-            self._own_change, self.node.was_listed = own_change, True
+            self._own_change = own_change
+            self._tree.folders.note_listed(self.node)
             if len(self._page) < len(page):
                 once(log, logging.WARNING, _LEFT_OUT, path, NAME_BYTES_MAX)
         return self._page[index - self._first :]

@@ -327,7 +327,7 @@ class Locks:
                     await self._try(claim, call, with_range(claim.ranges, call.range), waits=False)
                 await self._follow_name(claim)
         if claim.path:  # without the turn: the kernel waits for renames and deletions, and those need it
-            await self._kernel_cache.drop_outdated()
+            await self._kernel_cache.drop_outdated((claim.pid, self.links[claim].opener_pid))
 
     async def _try(self, claim: Claim, call: LockCall, ranges: Ranges, *, waits: bool) -> bool:
         """Hold these ranges unless another owner is in the way. The leader may let that wait for some seconds."""

@@ -36,6 +36,7 @@ from pyalluxio.fuse.kernel import protocol
 from pyalluxio.fuse.kernel.connection import Handler, Reply, is_unlock
 from pyalluxio.fuse.kernel.protocol import NUMBER, ROOT_ID, WORD, Op, Request
 from pyalluxio.fuse.kernel.refusals import Refused
+from pyalluxio.fuse.kernel.routing import NUMBER_SHIFT
 from pyalluxio.fuse.kernel.shared_memory import SharedMemory
 from pyalluxio.fuse.ops.files import Files, is_writing
 from pyalluxio.fuse.ops.listing import Listing, Listings
@@ -182,6 +183,10 @@ class Continuation:
             return
         self._log(record)
 
+    def save_nodes(self) -> None:
+        """Log the nodes that have changed, outside a reply of this process. Raises OSError."""
+        self._log(_Record())
+
     def _log(self, record: _Record) -> None:
         unsaved = self._nodes.unsaved
         for node in unsaved:
@@ -264,7 +269,7 @@ class Continuation:
         nodes, files, directories, locks, reply = self._read_log()
         taken = [request for request in taken if reply is None or request.id != reply.request_id]
         self._repeated = {request.id for request in taken if request.op not in _READING}
-        first_id = self._memory.generation * IDS_PER_PROCESS
+        first_id = (self._tree.siblings.number << NUMBER_SHIFT) + self._memory.generation * IDS_PER_PROCESS
         for table in (self._nodes, self._files, self._listings, self._tree.copies):
             table.continue_ids(first_id)
         self._restore_nodes(nodes)
@@ -316,7 +321,7 @@ class Continuation:
                     listing = self._listings.open[directory.id] = Listing(self._tree, self._nodes[directory.node_id])
                 listing.position = directory.first, directory.names
         self._save_all(reply)
-        self._tree.copies.save = lambda: self._log(_Record())
+        self._tree.copies.save = self.save_nodes
         for number in copies.keys() - {copy.number for copy in kept.values()}:
             self._tree.copies.send(number, None)
         self._files.resume_logs()
