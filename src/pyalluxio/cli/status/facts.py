@@ -18,6 +18,7 @@ from pyalluxio import __version__
 from pyalluxio.cli.fs.format import shown_properties
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.master_calls import master_client, masters_at
+from pyalluxio.cli.status import busy_mounts
 from pyalluxio.client.admin import cache_use, problems, quorum
 from pyalluxio.client.admin.problems import (
     CERTIFICATE_EXPIRES,
@@ -89,6 +90,7 @@ def of_this_host(cache: HostCache | None, conf: Configuration) -> Data:
         if state != mount_table.FOREIGN:
             row: Data = {"folder": mount.folder, "path": mount_table.path_of(mount, state), "state": state}
             row["version"] = mount_table.release_of(mount, state)
+            row["busy"] = busy_mounts.facts(mount, pid, cache, "" if cache is None else _up_command(cache))
             command = device.read_ahead_command(mount.device, MountOptions().max_readahead)
             status["mounts"].append({**row, "readAheadCommand": command if state == mount_table.RUNNING else None})
         if state in (mount_table.CRASHED, mount_table.SILENT):

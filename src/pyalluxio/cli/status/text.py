@@ -6,6 +6,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping
 
 from pyalluxio import __version__
+from pyalluxio.cli.status import busy_mounts
 from pyalluxio.cli.status.facts import HEALTHY, RUNNING, Data, is_healthy
 from pyalluxio.client.admin import waits
 from pyalluxio.client.admin.problems import Problem
@@ -112,6 +113,8 @@ def _mount(mount: Data) -> str:
     row, command = f"{mount['folder']} shows {mount['path']}", mount["readAheadCommand"]
     if version := _other_version(mount):
         row += f" ({version})"
+    if busy := mount.get("busy"):
+        row += f"; {busy_mounts.text(busy)}"
     return f"{row}; large files load faster after `{command}`" if command else row
 
 
