@@ -21,6 +21,7 @@ from pyalluxio.master.replication.next_step import (
     Site,
     Wanted,
     next_step,
+    separate_count,
 )
 
 MEDIA = ("MEM", "SSD")
@@ -32,6 +33,7 @@ sites = st.builds(
     capacity_bytes=st.just(100),
     places=st.tuples(st.sampled_from(["h1", "h2", "h3"]), st.sampled_from(["", "r1", "r2"])),
     media=st.sampled_from([frozenset({"MEM"}), frozenset(MEDIA)]),
+    group=st.sampled_from(["", "", "g1", "g2"]),
 )
 wishes = st.builds(
     lambda least, more, media, is_stored: Wanted(least, None if more is None else least + more, media, is_stored),
@@ -58,10 +60,12 @@ def test_every_block_comes_to_rest_with_the_copies_it_can_have(
             break
         held = dict(block.copies)
         counted = len(held.keys() & in_service.keys())
+        separate = separate_count(held.keys() & in_service.keys(), in_service)
         match step:
             case CopyTo():
                 assert step.source in held and step.target not in held
                 held[step.target] = "MEM"
+                assert separate_count(held.keys() & in_service.keys(), in_service) == separate + 1
             case LoadOn():
                 assert wanted.is_stored and not held
                 held[step.target] = "MEM"
@@ -72,12 +76,14 @@ def test_every_block_comes_to_rest_with_the_copies_it_can_have(
                 del held[step.target]
                 assert set(step.others) == held.keys() & in_service.keys()
                 assert counted - 1 >= max(wanted.least, 0 if wanted.is_stored else 1)
+                assert separate_count(step.others, in_service) >= wanted.least
         block = replace(block, copies=held)
     else:
         raise AssertionError(f"no end: {block}")
     counted = len(block.copies.keys() & in_service.keys())
     if copies or wanted.is_stored:
-        assert counted >= min(wanted.least, len(in_service))
+        separate = separate_count(block.copies.keys() & in_service.keys(), in_service)
+        assert separate >= min(wanted.least, separate_count(in_service, in_service))
     if wanted.most is not None:
         assert counted <= max(wanted.most, wanted.least, 0 if wanted.is_stored else 1)
 

@@ -434,26 +434,26 @@ class AsyncFileSystem(PathCalls):
         return await self._master.submit_job(load_request.write(load_request.LoadRequest(path, options)))
 
     async def load_here(self, path: StrPath) -> AsyncIterator[tuple[str, AlluxioError | None]]:
-        """Cache the files at and below a path on the worker of this host; yield each with its error, if any.
+        """Cache the files at and below a path on the workers of this host; yield each with its error, if any.
 
         Raises:   FailedPrecondition: no worker runs here.  ResourceExhausted, at the end: the files do not fit there.
         """
         from pyalluxio.client.admin import local_loading
 
-        worker = await local_loading.local_worker(self._context)
+        workers = await local_loading.local_workers(self._context)
         cached_ids, has_loaded = set(), False
         async for file in self.iterate_status(path, recursive=True):
             if file.is_directory or not file.is_completed:
                 continue
             error: AlluxioError | None = None
             try:
-                has_loaded |= await local_loading.load(self._context, worker, file)
+                has_loaded |= await local_loading.load(self._context, workers, file)
                 cached_ids.add(file.file_id)
             except AlluxioError as failure:
                 error = failure
             yield file.path, error
         if has_loaded:
-            await local_loading.require_kept(self, worker, self._path_to_read(path), cached_ids)
+            await local_loading.require_kept(self, workers, self._path_to_read(path), cached_ids)
 
     async def stop_load(self, path: StrPath) -> bool:
         """Stop loading a path; return False if it is not being loaded. Cached data is kept."""

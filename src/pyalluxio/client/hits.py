@@ -10,7 +10,7 @@ Rule 2: only a missing name, and a read that the bucket refuses for good, fail h
 Rule 3: no read waits for a worker that has failed here, or for a newer list of workers. Both are asked in the
         background, so that readers of cached files do not notice a fail-over.
 Rule 4: a reader beside a worker asks like any other, and counts what other hosts send it (`local_copies.py`). Only if
-        it can open block files without a request does it take no more than small ranges from its own worker.
+        it can open block files without a request does it take no more than small ranges from its own host.
 Rule 5: a request names its cluster, since a worker of another one may have taken the address of a listed worker.
 Rule 6: the path's worker may have to ask the leader or the bucket. It says so first; that wait is hedged as cold.
 Rule 7: a worker that has just answered for an object of its own is left only if it stalls, and not if it is merely
@@ -175,7 +175,7 @@ class Hits:
 
     def __init__(self, context: Context) -> None:
         self.live: dict[WorkerAddress, WorkerInfo] = {}
-        self.local: WorkerAddress | None = None  # a worker on this host
+        self.local: list[WorkerInfo] = []  # the workers on this host
         self.unreported = UnreportedReads()
         self._context = context
         self._workers: list[WorkerInfo] | None = None
@@ -269,12 +269,13 @@ class Hits:
     async def _report(self, path: str, source: WorkerAddress, offset: int, read_bytes: int) -> None:
         """Report the bytes of a path as those of the block that was read last, which is right on average."""
         hit = await self.look_up(path, WITH_STATUS) if self._context.settings_at(path).passive_cache else None
-        if hit is None or self.local is None or not hit.length:
+        if hit is None or not (local := self.local) or not hit.length:
             return
         file = hit.status
         index = (max(0, file.length + offset) if offset < 0 else offset) // file.block_size_bytes
         if index < len(file.blocks) and allows_another_copy(file, block := file.blocks[index]):
-            await request_copy(self._context.channel(self.local), source, file, block, read_bytes=read_bytes)
+            target = self._context.channel(owner(block.block_id, local).address)
+            await request_copy(target, source, file, block, read_bytes=read_bytes)
 
     def _keep(self, path: str, status: _Status) -> _Status:
         if len(self._kept) >= KEPT_MAX or self._kept_bytes >= KEPT_BYTES_MAX:
@@ -306,11 +307,11 @@ class Hits:
             return
         workers, _ = context.workers_known, context.silent  # which is made on the loop
         self.live = {worker.address: worker for worker in workers}
-        local = next(filter(context.settings.locality.is_local, self.live), None)
+        local = [worker for worker in workers if context.settings.locality.is_local(worker.address)]
         holders = [worker for worker in workers if worker.holds_leases]
         if holders:
             self.cluster_id = holders[0].cluster_id
-        if local != self.local or _claims(holders) != _claims(self._holders):
+        if _claims(local) != _claims(self.local) or _claims(holders) != _claims(self._holders):
             self.local, self._holders = local, holders
             self._routes, self._kept, self._kept_bytes = {}, {}, 0
             self._failed = {address: at_s for address, at_s in self._failed.items() if address in self.live}
@@ -344,7 +345,7 @@ class Hits:
         channel, is_local = context.channel(address), context.settings.locality.is_local(address)
         opens_files = is_local and context.settings.short_circuit and channel.options.tls is None
         bytes_max = SMALL_BLOCK_BYTES_MAX if opens_files else DATA_BYTES_MAX
-        return _Route(address, channel, bytes_max, self.local is not None and not is_local)
+        return _Route(address, channel, bytes_max, bool(self.local) and not is_local)
 
     async def _holder_of(self, status: _Status, offset: int) -> _Route | None:
         """Return one of the nearest workers that have the block at an offset, and the same one next time."""

@@ -1,10 +1,13 @@
-"""Lets the worker on this host know what its programs keep reading from other hosts.
+"""Lets the workers on this host know what its programs keep reading from other hosts.
 
 A copy on the reader's own host saves the network and TLS, but making it costs as much as several reads. It pays for a
 model that the host loads again and again, and not for a sample that it reads once in an epoch. Each load may be another
 process, so only the worker can decide that (`worker/store/remote_reads.py`). A client just counts the bytes of each
 block, and reports them when they are many enough to be worth a call. So an epoch over small files reports nothing. A
 process that only loads a small model would never get that far, so its first few whole blocks are reported, too.
+
+Of several workers on a host, all programs choose the block's `owner` among them. So their reports add up, and the
+copies fill the workers evenly.
 """
 
 from __future__ import annotations

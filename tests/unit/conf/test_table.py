@@ -101,6 +101,7 @@ OWN_KEYS = {
     "alluxio.worker.block.hot.read.rate",
     "alluxio.worker.block.scrub.interval",
     "alluxio.worker.block.scrub.rate",
+    "alluxio.worker.group.enabled",
     "alluxio.worker.serving.processes",
 }
 

@@ -10,6 +10,7 @@ from collections import Counter
 from typing import TYPE_CHECKING
 
 from pyalluxio.client.admin import local_loading
+from pyalluxio.client.worker_groups import site_of
 from pyalluxio.client.write.block_writer import RemoteWriter, WriteLimits, ufs_file_command
 from pyalluxio.errors import BlockDoesNotExist, FailedPrecondition, InvalidArgument, WorkerNotFound
 from pyalluxio.wire.blocks.small_blocks import WORKER
@@ -102,13 +103,18 @@ async def _set_copies(files: PathCalls, config: SetReplicaConfig) -> None:
     context = files._context
     file, block = await _located(files, config.path, config.block_id)
     holders = sorted(place.address for place in block.locations)
-    others = [worker.address for worker in await context.workers(fresh=True) if worker.address not in holders]
+    sites = set(map(site_of, holders))
+    others = [worker.address for worker in await context.workers(fresh=True)]
     random.shuffle(others)
-    for address in others[: max(0, config.replicas - len(holders))]:
-        await local_loading.cache(context, address, file, block)
+    for address in others:
+        if len(sites) < config.replicas and site_of(address) not in sites:
+            await local_loading.cache(context, address, file, block)
+            sites.add(site_of(address))
     # Never remove the last copy of a file that is not in the under storage.
     kept = max(config.replicas, 0 if file.is_persisted else 1)
     random.Random(file.file_id).shuffle(holders)
+    one_for_each_site = {site_of(address): address for address in holders}.values()
+    holders.sort(key=lambda address: address not in one_for_each_site)
     extra = holders[kept:]
     if extra and not file.is_persisted:
         source = tuple(place for place in block.locations if place.address == extra[0])

@@ -10,6 +10,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
+from pyalluxio.client.worker_groups import group_in
 from pyalluxio.errors import NotFound
 from pyalluxio.wire.gen import block_master_pb2 as pb
 from pyalluxio.wire.methods import method
@@ -38,6 +39,7 @@ class KnownWorker:
     active_streams  that read or write there; None if it does not report them to its master
     silent_s        since the master last heard of it
     release         its version of pyalluxio; None for an official worker
+    group           see `worker_groups.py`; "" if it is in none
     """
 
     worker_id: int
@@ -50,6 +52,7 @@ class KnownWorker:
     silent_s: int
     start_time_ms: int
     release: str | None = None
+    group: str = ""
 
     @property
     def name(self) -> str:
@@ -185,4 +188,5 @@ def _known(info: Any) -> KnownWorker:
         silent_s=info.lastContactSec,
         start_time_ms=info.startTimeMs,
         release=info.buildVersion.revision if is_release(info.buildVersion.revision) else None,
+        group=group_in(info.address),
     )

@@ -201,7 +201,7 @@ class CachedBlocks:
                 read.offset += count
                 sources.has_read = True
                 context.silent.hit_count += 1
-            if done and context.hits.local is not None:
+            if done and context.hits.local:
                 sources.note_received(block, holder.place, done)
             if done < size:
                 self._holders[block.offset], self._asks_for_pages = None, False

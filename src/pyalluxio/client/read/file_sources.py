@@ -23,6 +23,7 @@ from typing import TYPE_CHECKING, TypeGuard
 from pyalluxio.client.local_copies import allows_another_copy, request_copy
 from pyalluxio.client.masters.leader import is_unreachable
 from pyalluxio.client.options import get_status
+from pyalluxio.client.ownership import owner
 from pyalluxio.client.policy import Source, SourceKind, is_in_ufs, source_for_block
 from pyalluxio.client.read.block_reader import ReadRange, UfsBlock
 from pyalluxio.client.read.block_sources import (
@@ -268,7 +269,7 @@ class FileSources(Sources):
         if not (is_in_ufs(self.status) and context.reads_at_owners(self.status.path) and hits.live):
             return None
         place = self._best_place(block, list(hits.live.values()), may_open_file=False)
-        wants_replica = hits.local is not None and not self._settings.locality.is_local(place.address)
+        wants_replica = bool(hits.local) and not self._settings.locality.is_local(place.address)
         return None if wants_replica and self._settings.copies_at_once else place
 
     def hit_has_failed(self, worker: WorkerAddress, error: AlluxioError) -> None:
@@ -579,7 +580,8 @@ class FileSources(Sources):
         settings, workers, local = self._settings, self._context.workers_known, None
         is_local, is_part_of_fetch = settings.locality.is_local, place.kind is SourceKind.UFS and count < block.length
         if settings.passive_cache and allows_another_copy(self.status, block) and not is_local(place.address):
-            local = self._context.hits.local or next((one.address for one in workers if is_local(one.address)), None)
+            here = self._context.hits.local or [one for one in workers if is_local(one.address)]
+            local = owner(block.block_id, here).address if here else None
         if is_part_of_fetch and not any(one.caches_pages and one.address == place.address for one in workers):
             self._request_copy(local or place.address, place, block, self._ufs_block(block), None)
         elif local is not None and settings.copies_at_once:

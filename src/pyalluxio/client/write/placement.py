@@ -19,6 +19,7 @@ from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
 from pyalluxio.client.policy import LocalFirst, LocalUntilFull, PathOwner, Policy, worker_for_block
+from pyalluxio.client.worker_groups import at_sites_of
 from pyalluxio.client.write.room import Room
 from pyalluxio.concurrency.retry import RESTARTING, TRANSIENT, Retry, RetryPolicy, is_retryable
 from pyalluxio.errors import (
@@ -100,7 +101,7 @@ class Placement:
 
         size_bytes        the capacity that a worker needs
         least_bytes       the capacity that will do if no worker has that much
-        used              workers that have a replica of this block already
+        used              workers that have a replica of this block already; their groups get no other
         is_needed         False if the file can do without this step, which then never waits
         survives_restart  False if waiting for a restart is useless, since that ends the file's other streams
         when_full         the last resort for a full worker, if no other one is left
@@ -117,7 +118,7 @@ class Placement:
         while True:
             workers = await self._context.answering_workers(self.failed, self.policy, fresh=failure is not None)
             try:
-                excluded = self.failed.union(used)
+                excluded = self.failed | at_sites_of(used, workers)
                 address = worker_for_block(
                     workers, size_bytes, self._settings.locality, self.policy, excluded, block_id, least_bytes
                 )

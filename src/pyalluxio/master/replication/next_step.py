@@ -7,11 +7,12 @@ Rule 3: a copy is removed only if enough others remain: the minimum, and at leas
         the data.
 Rule 4: which copy is removed depends only on the copies and their workers. So two masters that both believe to lead
         choose the same one, and not one each.
+Rule 5: the copies in a group of workers (`client/worker_groups.py`) count as one, and a group gets no second one.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from types import MappingProxyType
 
 from msgspec import Struct
@@ -30,12 +31,14 @@ class Site(Struct, frozen=True):
     capacity_bytes  of its largest tier
     places          its host, rack and so on, the narrowest first; "" if unknown
     media           the media types on which it may have directories
+    group           "" if it is in none
     """
 
     free_bytes: int
     capacity_bytes: int
     places: tuple[str, ...] = ()
     media: frozenset[str] = frozenset()
+    group: str = ""
 
 
 class Wanted(Struct, frozen=True):
@@ -126,12 +129,21 @@ def next_step(
     counted = [worker_id for worker_id in block.copies if worker_id in sites]
     if not block.copies and not wanted.is_stored:
         return None
-    if len(counted) < wanted.least:
+    if separate_count(counted, sites) < wanted.least:
         return _add(block, wanted, sites, counted, avoided, received)
     step = _move(block, wanted, sites, counted, avoided) if wanted.media else None
     if step is None or isinstance(step, Lacking):
         return _remove(block, wanted, sites, counted, avoided) or step
     return step
+
+
+def separate_count(worker_ids: Iterable[int], sites: Mapping[int, Site]) -> int:
+    """Return as how many copies those on some workers count."""
+    return len({sites[worker_id].group or worker_id for worker_id in worker_ids})
+
+
+def _groups_with(block: Block, sites: Mapping[int, Site]) -> set[str]:
+    return {sites[worker_id].group for worker_id in block.copies if worker_id in sites} - {""}
 
 
 def _add(
@@ -142,9 +154,11 @@ def _add(
     avoided: Collection[int],
     received: Mapping[int, int] = NONE_RECEIVED,
 ) -> Step:
-    possible = [worker_id for worker_id in sites if worker_id not in block.copies]
+    groups = _groups_with(block, sites)
+    possible = [key for key, site in sites.items() if key not in block.copies and site.group not in groups]
     if not possible:
-        return Lacking(f"{wanted.least} copies need {wanted.least} workers in service, and there are {len(sites)}")
+        what, count = "hosts" if groups else "workers", separate_count(sites, sites)
+        return Lacking(f"{wanted.least} copies need {wanted.least} {what} in service, and there are {count}")
     possible = [worker_id for worker_id in possible if sites[worker_id].capacity_bytes >= block.length_bytes]
     possible = [worker_id for worker_id in possible if worker_id not in avoided]
     if not possible:
@@ -190,7 +204,12 @@ def _move(
     # Another worker may have the medium; the copy there is moved to it next.
     has_room = len(counted) < (2 * max(1, wanted.least) if wanted.most is None else wanted.most)
     if has_room:
-        able = {key: site for key, site in sites.items() if not site.media.isdisjoint(wanted.media)}
+        groups = _groups_with(block, sites)
+        able = {
+            key: site
+            for key, site in sites.items()
+            if not site.media.isdisjoint(wanted.media) and site.group not in groups
+        }
         step = _add(block, wanted, able, counted=(), avoided=avoided)
         if not isinstance(step, Lacking):
             return step
@@ -208,7 +227,9 @@ def _remove(
     def rank(worker_id: int) -> tuple[object, ...]:
         others = [sites[other] for other in counted if other != worker_id]
         is_on_medium = not wanted.media or block.copies[worker_id] in wanted.media
-        return not is_on_medium, _neighbours(sites[worker_id], others), _chance(block.file_id, worker_id)
+        site = sites[worker_id]
+        is_double = bool(site.group) and any(other.group == site.group for other in others)
+        return is_double, not is_on_medium, _neighbours(site, others), _chance(block.file_id, worker_id)
 
     target = max(counted, key=rank)
     if target in avoided:

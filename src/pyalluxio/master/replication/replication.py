@@ -18,13 +18,14 @@ import logging
 import time
 from array import array
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from itertools import islice
 from typing import Any, Protocol
 
 from msgspec import Struct
 
+from pyalluxio.client import worker_groups
 from pyalluxio.errors import AlluxioError, DeadlineExceeded, NotLeader, ResourceExhausted, UfsError
 from pyalluxio.ids import file_id_of_block
 from pyalluxio.master.blocks.block_master import BlockMaster
@@ -43,6 +44,7 @@ from pyalluxio.master.replication.next_step import (
     Step,
     Wanted,
     next_step,
+    separate_count,
     wanted_by,
 )
 from pyalluxio.master.replication.worker_marks import WorkerMarks
@@ -324,10 +326,12 @@ class Replication:
     def _is_as_wanted(self, block_id: int, wanted: Wanted) -> bool:
         """Return whether nothing has to be done: the usual case, which has to be fast."""
         places = self._blocks.registry.blocks.of(block_id)
-        count = 0
-        for place in places:
-            if place.worker_id in self._sites and (not wanted.media or place.medium_type in wanted.media):
-                count += 1
+        counted = [
+            place.worker_id
+            for place in places
+            if place.worker_id in self._sites and (not wanted.media or place.medium_type in wanted.media)
+        ]
+        count = separate_count(counted, self._sites) if wanted.least > 1 else len(counted)
         return wanted.least <= count and (wanted.most is None or len(places) <= wanted.most)
 
     # --- blocks ----------------------------------------------------------------------------------------------------
@@ -519,12 +523,12 @@ def _site(worker: Worker, coming_bytes: int) -> Site:
     # A block needs its space in one tier.
     free_bytes = max((size_bytes - used.get(tier, 0) for tier, size_bytes in capacity.items()), default=0)
     message = worker.address.message
-    tiers: Mapping[str, str] = {tier.tierName: tier.value for tier in message.tieredIdentity.tiers}
+    tiers: dict[str, str] = {tier.tierName: tier.value for tier in message.tieredIdentity.tiers}
+    group = tiers.pop(worker_groups.TIER, "")
     places = tuple(f"{name}={value}" if value else "" for name, value in tiers.items())
     media = {medium for _, medium in worker.locations} | set(worker.storage_tiers)
-    return Site(
-        free_bytes - coming_bytes, max(capacity.values(), default=0), places or (worker.address.host,), frozenset(media)
-    )
+    largest_bytes = max(capacity.values(), default=0)
+    return Site(free_bytes - coming_bytes, largest_bytes, places or (worker.address.host,), frozenset(media), group)
 
 
 def _text(wanted: Wanted) -> str:

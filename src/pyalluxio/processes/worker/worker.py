@@ -21,6 +21,7 @@ from typing import Any
 
 import uvloop
 
+from pyalluxio.client import worker_groups
 from pyalluxio.client.admin import storage_checks
 from pyalluxio.client.copy_process import CopyProcess
 from pyalluxio.client.masters.connection import channel_options
@@ -258,6 +259,8 @@ def _address(conf: Configuration, rpc_port: int, web_port: int) -> Any:
     for name in conf.items("alluxio.locality.order"):
         value = conf.text_or_none(f"alluxio.locality.{name}") or (host if name == "node" else None)
         tiers.append(common_pb2.LocalityTier(tierName=name, value=value))
+    if conf.boolean(worker_groups.ENABLED):
+        tiers.append(common_pb2.LocalityTier(tierName=worker_groups.TIER, value=host))
     return common_pb2.WorkerNetAddress(
         host=host,
         containerHost=conf.text_or_none("alluxio.worker.container.hostname") or "",

@@ -5,6 +5,8 @@ Rule 1: a worker that finds one of its blocks hot asks the next worker in the bl
 Rule 2: a spare replica that turns out to be the last one becomes an ordinary block. Workers ask the master about their
         spare replicas in turn, since the others may have been evicted, or lost with their workers.
 Rule 3: an object that this worker owns gets an inode before it gets a replica.
+Rule 4: a group of workers (`client/worker_groups.py`) shares one network and one page cache, so other hosts come first.
+        It gets further replicas only of small blocks, whose hits are limited by the core of their worker.
 
 `rpc/cache_requests.py` makes the copies, including those for readers on a worker's host.
 """
@@ -14,14 +16,16 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import OrderedDict
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from itertools import islice
 from typing import TYPE_CHECKING
 
 from pyalluxio.client.ownership import ranked
+from pyalluxio.client.worker_groups import at_sites_of
 from pyalluxio.errors import AlluxioError
 from pyalluxio.ids import BlockId
 from pyalluxio.runtime.bounded_map import BoundedMap
+from pyalluxio.wire.blocks.read_frames import DATA_BYTES_MAX
 from pyalluxio.wire.blocks.small_blocks import WORKER
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.methods import method
@@ -29,7 +33,7 @@ from pyalluxio.worker.store import BlockStore, Role
 from pyalluxio.worker.store.heat import Heat
 
 if TYPE_CHECKING:
-    from pyalluxio.client.file_info import WorkerInfo
+    from pyalluxio.client.file_info import WorkerAddress, WorkerInfo
     from pyalluxio.worker.masters.peers import Peers
 
 log = logging.getLogger(__name__)
@@ -92,11 +96,13 @@ class SpareReplicas:
         peers = self._peers
         await peers.refresh()
         own = next(filter(peers.is_own, peers.workers), None)
-        if own is None or len(peers.workers) < 2 or self._store.committed(block_id) is None:
+        if own is None or self._store.committed(block_id) is None:
+            return
+        if not _candidates(peers.workers, {own.address}, length_bytes):
             return
         await self.require_inode(block_id)
         holders = {own.address, *await peers.holders(block_id)}
-        others = [one for one in peers.workers if one.address not in holders and one.capacity_bytes >= length_bytes]
+        others = _candidates(peers.workers, holders, length_bytes)
         if not others or 0 <= await peers.replicas_max(block_id) <= len(holders):
             return
         request = pb.CacheRequest(block_id=block_id, length=length_bytes, isHot=True)
@@ -137,3 +143,13 @@ class SpareReplicas:
     def _is_spare(self, block_id: BlockId) -> bool:
         block = self._store.committed(block_id)
         return block is not None and block.role is Role.REPLICA
+
+
+def _candidates(
+    workers: Sequence[WorkerInfo], holders: Collection[WorkerAddress], length_bytes: int
+) -> list[WorkerInfo]:
+    """Return the workers that may get the next replica of a block."""
+    able = [one for one in workers if one.address not in holders and one.capacity_bytes >= length_bytes]
+    served = at_sites_of(holders, able)
+    elsewhere = [one for one in able if one.address not in served]
+    return elsewhere if elsewhere or length_bytes > DATA_BYTES_MAX else able

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator, Callable, Iterator, Mapping, Sequence
+from collections.abc import AsyncGenerator, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext, suppress
 from typing import Protocol
 
@@ -11,6 +11,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from pyalluxio import path as paths
+from pyalluxio.client.worker_groups import group_in
 from pyalluxio.errors import FileDoesNotExist, InvalidArgument, NotLeader
 from pyalluxio.ids import container_id
 from pyalluxio.journal.entries import JobEntry, JobProgressEntry
@@ -137,7 +138,7 @@ class LoadRun:
         self._names: NamePattern | None = None
         self._choice = WorkerChoice(self._request)
         now_ms = parts.master.clock.now_ms()
-        holders_of = self._holders if record.copies > 1 else None
+        holders_of = self._beside_copies if record.copies > 1 else None
         self.work = LoadJob(record.job_id, user_of(record) or "", record.bandwidth, record.verifies, now_ms, holders_of)
         if record.copies > 1:
             self.work.passes_max += min(record.copies, COPIES_MAX)  # each pass makes one more copy
@@ -340,7 +341,7 @@ class LoadRun:
         if self._lacks_copies and not self.work.problem:
             self.work.problem = (
                 f"{self._request.copies} copies were requested, but the workers {self._choice.text}can hold only "
-                f"{len(self._able())}. Add workers, or request fewer copies."
+                f"{len(self._sites(self._able()))}. Add workers, or request fewer copies."
             )
 
     async def _evicted_file_count(self) -> int:
@@ -378,12 +379,26 @@ class LoadRun:
         has_copy = self._has_copy(self.work.relied_on)
         if self._request.copies == 1:
             return has_copy
-        return lambda block_id: has_copy(block_id) or worker_id in self._holders(block_id)
+        return lambda block_id: has_copy(block_id) or not self._sites([worker_id]).isdisjoint(self._copies(block_id))
 
     def _holders(self, block_id: int) -> set[int]:
         """Return the workers that answer and have a block."""
         holders: set[int] = set(self._parts.blocks.registry.keepers_of(block_id))
         return holders - self._parts.dispatcher.unreachable
+
+    def _sites(self, worker_ids: Iterable[int]) -> set[int | str]:
+        """Return the sites of some workers, each of which counts for one copy; see `client/worker_groups.py`."""
+        workers = filter(None, map(self._parts.blocks.registry.worker, worker_ids))
+        return {group_in(worker.address.message) or worker.id for worker in workers}
+
+    def _copies(self, block_id: int) -> set[int | str]:
+        return self._sites(self._holders(block_id))
+
+    def _beside_copies(self, block_id: int) -> set[int]:
+        """Return the workers that have a block, and the rest of their groups."""
+        holders = self._holders(block_id)
+        groups = self._sites(holders) - holders
+        return holders | {each for each in (self._able() if groups else ()) if self._sites([each]) <= groups}
 
     def _suits(self, worker: Worker) -> bool:
         """Return whether the user has chosen a worker, and no storage of this load has put it out of use."""
@@ -406,13 +421,14 @@ class LoadRun:
         unreachable = self._parts.dispatcher.unreachable
         keepers_of = self._parts.blocks.registry.keepers_of
         if self._request.copies > 1:
-            copies = min(self._request.copies, max(1, len(self._able())))
+            copies = min(self._request.copies, max(1, len(self._sites(self._able()))))
 
             def has_copies(block_id: int) -> bool:
                 holders = self._holders(block_id)
                 relied_on.update(holders)
-                self._lacks_copies |= max(len(holders), copies) < self._request.copies
-                return len(holders) >= copies
+                count = len(self._sites(holders))
+                self._lacks_copies |= max(count, copies) < self._request.copies
+                return count >= copies
 
             return has_copies
 
@@ -454,7 +470,7 @@ class LoadRun:
             elif self._request.metadata_only:
                 yield FilePart(part.path, is_last=part.is_last)
             elif copies > 1:
-                lacking = sum(copies - len(self._holders(block.block_id)) for block in part.missing)
+                lacking = sum(copies - len(self._copies(block.block_id)) for block in part.missing)
                 yield replace(part, lacking_count=max(0, lacking))
             else:
                 yield part
