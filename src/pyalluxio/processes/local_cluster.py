@@ -11,6 +11,7 @@
     DIR/proxy/          logs, if `process start proxy` or `up` has added one
 
 With a `Share`, the folder is instead one host of a cluster, and may lack a master or a worker (`share/settings.py`).
+On a large host, the workers of `up` are a group, which divides the sizes that are set (`local/worker_shares.py`).
 
 The ports are chosen when the folder is made. Clients remember them, so a restart changes a port only if another process
 uses it, or the user asks for another. The journal's port never changes, since it is part of the journal. The ports of
@@ -38,9 +39,16 @@ from pyalluxio.conf.sources import is_mistyped
 from pyalluxio.conf.values import parse_size_bytes
 from pyalluxio.errors import ConfigurationError, FailedPrecondition
 from pyalluxio.processes import local_guards
-from pyalluxio.processes.local import proc, starting
+from pyalluxio.processes.local import proc, starting, worker_shares
 from pyalluxio.processes.local.folder_claim import CLAIM_FILE
-from pyalluxio.processes.local.local_process import STOP_TIMEOUT_S, LocalProcess, StartFailed, WasRemoved, make_folder
+from pyalluxio.processes.local.local_process import (
+    STOP_TIMEOUT_S,
+    LocalProcess,
+    StartFailed,
+    WasRemoved,
+    make_folder,
+    running_among,
+)
 from pyalluxio.processes.local.proc import Identity
 from pyalluxio.processes.local.starting import Outcome, Port, Report
 from pyalluxio.processes.master import backup_source
@@ -58,7 +66,7 @@ LOCAL_DEFAULTS = {
     "master": {"alluxio.master.worker.connect.wait.time": "1s"},
     "worker": {"alluxio.worker.ramdisk.size": "1GB"},
 }
-FORMAT_VERSION, SHARED_FORMAT_VERSION = 1, 2
+FORMAT_VERSION, SHARED_FORMAT_VERSION, GROUP_FORMAT_VERSION = 1, 2, 3
 PORT_MAX = 65_535
 MASTERS_MAX = 7
 STANDARD_PORTS = {
@@ -116,6 +124,7 @@ class LocalCluster:
     # Whether its journals were created. Only then is a missing journal a loss.
     formatted: bool = False
     share: Share | None = None
+    is_group: bool = False  # it has several workers, and they divide one cache
 
     # --- its members
 
@@ -183,8 +192,28 @@ class LocalCluster:
             shared = self.share.server_properties(self.folder, member.role, ports.get("journal", 0))
             # Its master has to wait for the workers of other hosts, and that wait also limits the pace of heartbeats.
             defaults = {} if member.role == "master" else LOCAL_DEFAULTS[member.role]
-            return properties | defaults | self.overrides | shared
-        return properties | LOCAL_DEFAULTS[member.role] | self.overrides
+            return properties | defaults | self.overrides | self.share_of(member) | shared
+        return properties | LOCAL_DEFAULTS[member.role] | self.overrides | self.share_of(member)
+
+    def share_of(self, member: Member) -> dict[str, str]:
+        """Return the properties that a worker of a group has in place of those of its host."""
+        if not self.is_group or member.role != "worker":
+            return {}
+        of_host, workers = LOCAL_DEFAULTS["worker"] | self.overrides, self.workers
+        return worker_shares.share_of(of_host, member.name, len(workers), is_first=member == workers[0])
+
+    def set_group(self, count: int) -> None:
+        """Let so many workers divide the cache. Those that stay keep their ports, and new ones get the next ones."""
+        workers = self.workers[:count]
+        for number in range(len(workers), count):
+            taken = {port for member in (*self.masters, *workers) for port in member.ports.values()}
+            rpc = _free_port(workers[0].ports["rpc"], taken)
+            ports = {"rpc": rpc, "web": _free_port(workers[0].ports["web"], {*taken, rpc})}
+            workers.append(Member(f"worker{number + 1}", "worker", ports, workers[0].host))
+        self.members, self.is_group = [*self.masters, *workers], count > 1
+
+    def _running_names(self) -> set[str]:
+        return {process.name for process in running_among([self.process_of(member) for member in self.members])}
 
     @property
     def web_page(self) -> str:
@@ -278,7 +307,8 @@ class LocalCluster:
         outcomes = []
         for members in (self.masters if is_new else self._with_free_journals(report), self.workers):
             if self.is_shared:  # a process that runs may be waiting for other hosts
-                members = [each for each in members if self.process_of(each).running() is None]
+                running = self._running_names()
+                members = [each for each in members if each.name not in running]
             # Several masters find their leader among them: all have to run before the first one can serve.
             at_once = members is not self.workers and len(members) > 1
             launched = [
@@ -353,7 +383,8 @@ class LocalCluster:
         """
         asked, rest = split_ports(overrides)
         taken = {number for member in self.members for number in member.ports.values()}
-        runs = {member.name: self.process_of(member).running() is not None for member in self.members}
+        running = self._running_names()
+        runs = {member.name: member.name in running for member in self.members}
         for member in self.members:
             for name, number in list(member.ports.items()):
                 is_asked = member.name == f"{member.role}1" and (member.role, name) in asked
@@ -428,6 +459,9 @@ class LocalCluster:
         if self.share is not None:
             # Older versions find no "members", and so cannot start this host without its security.
             content |= {"version": SHARED_FORMAT_VERSION, "share": asdict(self.share), "own": content.pop("members")}
+        if self.is_group:
+            # Nor do they find "own": they would give each worker the quota of the whole host.
+            content |= {"version": GROUP_FORMAT_VERSION, "grouped": content.pop("own" if self.share else "members")}
         # Written first: the next start can then create everything that is missing.
         durable.replace_file(self.folder / CLUSTER_FILE, f"{json.dumps(content, indent=2)}\n".encode(), mode=0o600)
         for folder in (self.conf, self.ufs, self.folder / "run"):
@@ -453,6 +487,7 @@ def create_or_start(
     wait_s: float,
     report: Report,
     warn: Warn,
+    is_group: bool = False,
 ) -> LocalCluster:
     """Create the cluster of `folder` if new, and start what does not run; when interrupted, leave nothing behind.
 
@@ -460,6 +495,7 @@ def create_or_start(
     overrides         properties of this start, kept if it succeeds
     wait_s            how long to wait for each process; 0 does not wait
     warn              gets the configuration of each kind of process
+    is_group          several workers of a new cluster divide the sizes that are set
 
     Raises:  ConfigurationError: an invalid property or number of processes.  FailedPrecondition: the folder has other
              files, its journal is missing, or a backup would be ignored.  StartFailed.
@@ -492,6 +528,7 @@ def create_or_start(
             cluster = make(
                 folder, 1 if masters is None else masters, 1 if workers is None else workers, overrides, report
             )
+            cluster.is_group = is_group and len(cluster.workers) > 1
             _check_properties(cluster, warn, report)
         except BaseException:
             remove_lock(folder, whole=folder_is_new)
@@ -633,15 +670,16 @@ def open_existing(folder: Path) -> LocalCluster | None:
     try:
         content = json.loads(path.read_text())
         share = Share(**content["share"]) if "share" in content else None
-        members = [
-            Member(**member, host=share.host if share else HOST) for member in content["own" if share else "members"]
-        ]
+        is_group = "grouped" in content
+        listed = content["grouped" if is_group else "own" if share else "members"]
+        members = [Member(**member, host=share.host if share else HOST) for member in listed]
         job_ports = dict(content.get("job_ports", {}))
         for member in members:
             if member.name in job_ports:
                 member.ports[JOB] = int(job_ports[member.name])
         # Clusters without this entry are from older versions, and count as formatted.
-        return LocalCluster(folder, members, dict(content["overrides"]), bool(content.get("formatted", True)), share)
+        formatted = bool(content.get("formatted", True))
+        return LocalCluster(folder, members, dict(content["overrides"]), formatted, share, is_group)
     except (OSError, ValueError, KeyError, TypeError) as error:
         raise ConfigurationError(f"{path} cannot be read ({error}): restore it, or start in another folder.") from error
 

@@ -19,7 +19,11 @@ FORCE, BACKUP, RESTORE = (
     for block in pages.blocks((Path(__file__).parents[3] / "docs/operate/recovery.md").read_text())
     if block.heading.startswith("A shared cache")
 )
-PORTS = [int(port) for cell in re.findall(r"^\| ([\d, ]+) \|", PAGE, re.MULTILINE) for port in cell.split(",")]
+PORTS = [
+    port
+    for first, last in re.findall(r"^\| (\d+)(?: to (\d+))? \|", PAGE, re.MULTILINE)
+    for port in range(int(first), int(last or first) + 1)
+]
 FOLDER = ".local/state/pyalluxio/up"
 FILES = {f"images/{number}": bytes([number]) * (3_000_000 if number == 0 else 50_000) for number in range(12)}
 UPLOAD = """

@@ -284,6 +284,12 @@ def test_down_without_a_cache(alluxio: Run, service: OddService) -> None:
     assert not Path(".local").exists()
 
 
+@pytest.mark.parametrize("count", ["0", "17", "all"])
+def test_an_invalid_number_of_workers(alluxio: Run, count: str) -> None:
+    code, _, err = alluxio("up", "--demo", "--workers", count)
+    assert code == 1 and "neither auto nor a number from 1 to 16" in err
+
+
 def test_sizes() -> None:
     """A cache that fills the disk, or a container's memory, harms the job that it is for."""
     assert sizes.cache_bytes(Room(8, 16 * GB, 101 * GB, False), None, "/d") == 50 * GB

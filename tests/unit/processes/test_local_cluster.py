@@ -298,7 +298,7 @@ def test_a_master_does_not_leave_its_workers(tmp_path: Path, monkeypatch: pytest
     monkeypatch.setattr(proc, "is_free", lambda host, port: port != 19998)
     monkeypatch.setattr(
         local_cluster.LocalProcess,
-        "running",
+        "recorded",
         lambda process: proc.current() if process.role == "worker" else None,
     )
     with pytest.raises(FailedPrecondition, match=rf"19998 .*worker1 .*`process stop local --dir {tmp_path}/c`"):

@@ -59,19 +59,23 @@ def _format_in_cache(invocation: Invocation, found: HostCache, role: str, yes: b
             raise cluster_folder.refusal(invocation, cache, instead)
         if role == "master" and not recovery.other_masters(cache):
             raise cluster_folder.refusal(invocation, cache, f"has no other master to copy from, and {STARTS_OVER}")
-        conf, process = cache.existing.configuration_of(member), cache.existing.process_of(member)
-        process.stopping = "alluxio down"
-        formatting.refuse_while_running(process)
-        content = formatting.master_content(conf) if role == "master" else formatting.worker_content(conf)
+        members = [member] if role == "master" else cache.existing.workers
+        servers = [(cache.existing.configuration_of(each), cache.existing.process_of(each)) for each in members]
+        for _, process in servers:
+            process.stopping = "alluxio down"
+            formatting.refuse_while_running(process)
+        content_of_server = formatting.master_content if role == "master" else formatting.worker_content
+        content = [str(each) for conf, _ in servers for each in content_of_server(conf)]
         if not yes:
-            ask({"": list(map(str, content))})
-        process.stop()  # if it has crashed, the supervisor is to leave it alone
+            ask({"": content})
+        for _, process in servers:
+            process.stop()  # if it has crashed, the supervisor is to leave it alone
         if role == "master":
             aside = recovery.prepare_to_rejoin(cache)
             click.echo(f"Moved the journal to {aside}. `alluxio up` copies a new one from the other masters.")
         else:
-            folders = ", ".join(map(str, formatting.format_worker(conf, process)))
-            click.echo(f"Formatted {folders}. `alluxio up` starts the empty worker.")
+            folders = ", ".join(str(folder) for server in servers for folder in formatting.format_worker(*server))
+            click.echo(f"Formatted {folders}. `alluxio up` starts the empty worker{'s' * (len(servers) > 1)}.")
 
 
 def format_roles(invocation: Invocation, roles: Sequence[str], yes: bool) -> None:

@@ -10,7 +10,7 @@ import asyncio
 import shlex
 import socket
 import time
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Awaitable, Iterable, Sequence
 from typing import Any
 
@@ -49,6 +49,7 @@ from pyalluxio.passwords import without_passwords
 from pyalluxio.path import has_prefix
 from pyalluxio.processes import mount_launch
 from pyalluxio.processes.local.crashes import Crashes, crashes_in
+from pyalluxio.processes.local.local_process import identities_of
 from pyalluxio.processes.security_warnings import expiring_files
 from pyalluxio.processes.up import supervisor
 from pyalluxio.processes.up.host_cache import WRITE_TYPE, HostCache, standard_folder
@@ -129,8 +130,9 @@ def _add_processes(status: Data, cache: HostCache) -> None:
     crashes, is_supervised = crashes_in(cache.folder), cache.supervisor.running() is not None
     is_stopped = not (is_supervised or cache.running())
     status["up"] = {"folder": str(cache.folder), "page": cache.existing.web_page, "processes": []}
-    for process in cache.processes():
-        identity, record = process.running(), crashes.get(process.name, Crashes())
+    processes, fixes = cache.processes(), defaultdict[str, list[str]](list)
+    for process, identity in zip(processes, identities_of(processes), strict=True):
+        record = crashes.get(process.name, Crashes())
         role = "endpoint" if process.role == "proxy" else process.role
         row = {"role": role, "address": process.rpc, "pid": identity and identity.pid, "log": str(process.log)}
         row["version"] = None if identity is None else (process.facts(identity) or {}).get("version")
@@ -139,12 +141,18 @@ def _add_processes(status: Data, cache: HostCache) -> None:
             fix = f"Run `{up}`."
             if is_supervised and supervisor.has_crashed(cache.folder, process.name):
                 fix = f"{record.reason} It is started again within {max(1.0, record.pause_s):.0f} s.".lstrip()
-            _add(status, Problem("process-down", ERROR, f"The {role} of this host does not run.", fix))
+            fixes[role].append(fix)
         # The masters watch each other and the workers, but not the endpoints.
         is_ready = identity is not None and process.role == "proxy" and process.facts(identity) is not None
         if identity is not None and is_ready and (why := process.why_unhealthy(identity, ANSWER_TIMEOUT_S)):
             fix = f"See {process.log}. If it hangs, `kill -9 {identity.pid}` and `{up}` restart it."
             _add(status, Problem("endpoint-silent", WARNING, f"The endpoint of this host does not serve: {why}.", fix))
+    for role, (fix, *others) in fixes.items():
+        text = f"The {role} of this host does not run."
+        if role == "worker" and cache.existing.is_group:
+            count, verb = 1 + len(others), "do" if others else "does"
+            text = f"{count} of the {len(cache.existing.workers)} workers of this host {verb} not run."
+        _add(status, Problem("process-down", ERROR, text, fix))
     if why := cache.why_foreign():
         status["problems"].insert(0, Problem("foreign-folder", ERROR, why)._asdict())
     elif why := cache.why_shut_out():
@@ -283,14 +291,15 @@ def _faults(reported: Iterable[Problem]) -> dict[str, str]:
 def survives(masters: Sequence[Data], workers: Sequence[Data]) -> dict[str, int]:
     """Return how many further masters, workers or hosts may fail, whichever they are.
 
-    The cluster serves as long as it has a majority of its voting masters, and one worker.
+    The cluster serves as long as it has a majority of its voting masters, and one worker. A group of workers is one.
     """
     voters = Counter(each["host"] for each in masters if each["votes"] and is_healthy(each))
     serving = Counter(each["host"] for each in workers if is_healthy(each))
     spare_count = voters.total() - (sum(each["votes"] for each in masters) // 2 + 1)
     largest_first = sorted(voters.values(), reverse=True)
     host_count = sum(sum(largest_first[: n + 1]) <= spare_count for n in range(len(largest_first)))
-    counts = {"hosts": min(host_count, len(serving) - 1), "masters": spare_count, "workers": serving.total() - 1}
+    sites = {each.get("group") or number for number, each in enumerate(workers) if is_healthy(each)}
+    counts = {"hosts": min(host_count, len(serving) - 1), "masters": spare_count, "workers": len(sites) - 1}
     return {name: max(0, count) for name, count in counts.items()}
 
 
@@ -325,6 +334,7 @@ async def _workers(client: MasterClient, reported: Sequence[Data]) -> list[Data]
         state = worker.state.lower() if worker.state != IN_SERVICE else SILENT if is_silent else RUNNING
         fault = faults.get(f"{worker.host}:{worker.rpc_port}")
         row = {"host": worker.host, "port": worker.rpc_port, "state": state}
+        row |= {"group": worker.group} if worker.group else {}
         rows.append(row | {"fault": fault, "version": worker.release})
     return rows
 

@@ -37,10 +37,12 @@ from pyalluxio.fuse.kernel import device, mount_point, mount_table
 from pyalluxio.fuse.kernel.options import parse as parse_mount_options
 from pyalluxio.processes import local_cluster
 from pyalluxio.processes.local import folder_claim
+from pyalluxio.processes.local.worker_shares import WORKERS_MAX
 from pyalluxio.processes.local_cluster import HOST, PROXY_PORT
 from pyalluxio.processes.up import (
     cache_settings,
     environment,
+    fitting,
     host_cache,
     orphans,
     settings,
@@ -53,7 +55,6 @@ from pyalluxio.processes.up import storage as storages
 from pyalluxio.processes.up.host_cache import HostCache
 from pyalluxio.processes.up.storage import Storage
 from pyalluxio.schemes import is_bucket
-from pyalluxio.ufs.local.host_mounts import file_system_type
 
 DEMO = "demo"
 IS_JOINING = "is_joining"  # in the context: the options of `join` are only for its host
@@ -68,6 +69,22 @@ folder_option = click.option(
     "folder",
     type=click.Path(path_type=Path),
     help="The folder for the cache and its logs.  [default: that of the running cache, or ~/.local/state/pyalluxio/up]",
+)
+
+
+def _workers_of(context: click.Context, parameter: click.Parameter, text: str | None) -> fitting.Workers:
+    if text is None or text == fitting.AUTO:
+        return None if text is None else fitting.AUTO
+    if not (text.isdecimal() and 1 <= int(text) <= WORKERS_MAX):
+        raise click.BadParameter(f'"{printable(text)}" is neither auto nor a number from 1 to {WORKERS_MAX}.')
+    return int(text)
+
+
+workers_option = click.option(
+    "--workers",
+    metavar="N",
+    callback=_workers_of,
+    help="How many divide this host's cache, or auto. A change drops most cached data.  [default: auto in a new cache]",
 )
 
 
@@ -94,6 +111,7 @@ folder_option = click.option(
     help="Read the storages directly while the cache is down.  [default: only read-only buckets]",
 )
 @click.option("--cache-size", metavar="SIZE", help="Such as 20GB.  [default: half of the free disk space]")
+@workers_option
 @click.option(
     "--port", type=click.IntRange(1, 65535), help=f"Of the S3 endpoint.  [default: {host_cache.STANDARD_PORT}]"
 )
@@ -117,6 +135,7 @@ def up(
     max_age: str | None,
     fallback: bool | None,
     cache_size: str | None,
+    workers: fitting.Workers,
     port: int | None,
     name: str | None,
     is_read_only: bool | None,
@@ -194,7 +213,8 @@ def up(
     if fallback is not None:
         given[fallback_rules.ENABLED] = str(fallback).lower()
     wanted = update.pending | environment.hadoop_files(installation.text(environment.HADOOP_FILES)) | given
-    wanted = _for_machine(before, cache_size) | wanted | {PROXY_PORT: str(port)}
+    fit = _for_machine(before, cache_size, workers, wanted)
+    wanted = fit.properties | wanted | {PROXY_PORT: str(port)}
     wanted = {key: value for key, value in write_types.FOLLOWING.items() if key not in before.properties} | wanted
     for_checks = installation.with_overrides(wanted)
 
@@ -220,7 +240,11 @@ def up(
     with HostCache.locked(folder, report) as cache, cache.undone_on_failure():
         _require_ready(cache, port, mount_at, storage)
         was_running = bool(cache.running())
-        are_keys_proven = _start(cache, invocation, wanted, storage, for_checks)
+        start = partial(_start, cache, invocation, new=storage, checks=for_checks, worker_count=fit.worker_count)
+        if workers is not None and cache.cluster is not None and len(cache.cluster.workers) != fit.worker_count:
+            start({})
+            _change_workers(cache, fit.worker_count)
+        are_keys_proven = start(wanted)
         cache_settings.record(cache, update)
         if cache.no_leader:
             cache.is_up = True
@@ -327,19 +351,29 @@ def _for_older_cache(
     return wanted | ({wait: installation.text(wait)} if write_type and kept.get(wait) == "0" else {})
 
 
-def _for_machine(cache: HostCache, cache_size: str | None) -> dict[str, str]:
-    """Return the properties that fit a cluster to this machine, apart from those that it remembers."""
-    if sizes.QUOTA in cache.properties and cache_size is None:
-        return {}  # measuring the room walks the whole cache
-    machine = conf.Machine()
-    kind = file_system_type(str(next(each for each in (cache.folder, *cache.folder.parents) if each.exists())))
-    if kind.startswith(host_cache.NETWORK_FILE_SYSTEMS):
+def _for_machine(
+    cache: HostCache, cache_size: str | None, workers: fitting.Workers, given: Mapping[str, str]
+) -> fitting.Fit:
+    """Return what fits a cache to this machine, and report what does not."""
+    is_measured = sizes.QUOTA not in cache.properties or cache_size is not None
+    if is_measured and host_cache.is_on_network(cache.folder):
+        kind = host_cache.file_system_of(cache.folder)
         report(f"Warning: {cache.folder} is on a network file system ({kind}). Name a local disk with --dir.")
-    room_bytes = machine.room_bytes(str(cache.folder / "worker1/tier"))
-    room = sizes.Room(machine.cpus, machine.memory_bytes, room_bytes, kind in ("tmpfs", "ramfs"))
-    size_bytes = sizes.cache_bytes(room, None if cache_size is None else bytes_of(cache_size), str(cache.folder))
-    found = host_cache.PROPERTIES | sizes.properties(room)
-    return {key: value for key, value in found.items() if key not in cache.properties} | {sizes.QUOTA: str(size_bytes)}
+    is_upgraded = cache.has_old_cap and workers is None and not is_measured
+    if is_upgraded and (count := fitting.fit(cache, None, fitting.AUTO, given).worker_count) > 1:
+        report(
+            f"This cache keeps its one worker, and so its content. With {count}, first reads would use more cores: "
+            f"`{_command('up', cache)} --workers auto` changes that, and fetches most data again."
+        )
+    return fitting.fit(cache, None if cache_size is None else bytes_of(cache_size), workers, given)
+
+
+def _change_workers(cache: HostCache, count: int) -> None:
+    if cache.no_leader:
+        raise shared_cluster.Leaderless(cache.no_leader)
+    fitting.change_workers(cache, count)
+    if cache.share is not None:
+        report(f"The other hosts must reach these ports of this one: {shared_cluster.shown_ports(cache.existing)}.")
 
 
 def _require_ready(cache: HostCache, port: int, mount_at: str | None, storage: Storage | None) -> None:
@@ -366,7 +400,12 @@ def _require_ready(cache: HostCache, port: int, mount_at: str | None, storage: S
 
 
 def _start(
-    cache: HostCache, invocation: Invocation, wanted: Mapping[str, str], new: Storage | None, checks: conf.Configuration
+    cache: HostCache,
+    invocation: Invocation,
+    wanted: Mapping[str, str],
+    new: Storage | None,
+    checks: conf.Configuration,
+    worker_count: int,
 ) -> bool:
     """Start the cluster, or restart it if its properties or credentials differ; return whether these open a storage."""
     credentials, running = environment.digest(cache.salt), {process.role for process in cache.running()}
@@ -412,7 +451,7 @@ def _start(
         report(f"Warning: Only what is cached of {each} can be read. {reason}")
     if credentials != cache.credentials:
         cache.supervisor.stop()  # it would pass the old ones on
-    cache.start(wanted, invocation.warn)
+    cache.start(wanted, invocation.warn, worker_count)
     if is_endpoint_outdated:  # last and alone, so that its port is closed only briefly
         cache.stop(("proxy",))
         cache.start(wanted, invocation.warn)
@@ -449,6 +488,7 @@ def _summary(cache: HostCache, storage: Storage, *, is_found: bool) -> str:
         what = f"A sample table in a slow storage ({slow_storage.RATE_MB} MB/s)"
     size = sizes.shown(parse_size_bytes(cache.properties[sizes.QUOTA]))
     others = [each for each in cache.storages.values() if each.path != storage.path]
+    is_group = cache.existing.is_group
     rows = [
         *lines.to_paste(storage, endpoint, shell).items(),
         ("", ""),
@@ -456,7 +496,7 @@ def _summary(cache: HostCache, storage: Storage, *, is_found: bool) -> str:
         ("client", f"{named}{'' if is_found else '    (the configuration of this shell names another cluster)'}"),
         *(("also", f"{each} as s3:/{each.path}{', read-only' * each.is_read_only}") for each in others),
         *_rows_of_writes(cache, storage),
-        ("cache", f"up to {size} in {cache.folder}"),
+        ("cache", f"up to {size} in {cache.folder}" + f", in {len(cache.existing.workers)} workers" * is_group),
         ("status", cache.existing.web_page),
         ("stop", _command("down", cache)),
     ]

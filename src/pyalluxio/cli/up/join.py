@@ -14,13 +14,14 @@ import shutil
 import sys
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import click
 
 from pyalluxio import conf
 from pyalluxio.cli import interruptions
 from pyalluxio.cli.cluster.process import report
+from pyalluxio.cli.fs.support import bytes_of
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES
 from pyalluxio.cli.up import commands, leave, sharing
@@ -37,15 +38,31 @@ from pyalluxio.processes.setup.secure_files import AUTHORITY, CA_FILE, CA_KEY_FI
 from pyalluxio.processes.share import host_certificate, join_token, settings
 from pyalluxio.processes.share.join_token import JoinToken
 from pyalluxio.processes.share.settings import CLIENT, MASTER, WORKER, Share
-from pyalluxio.processes.up import enrollment, environment, host_cache, reenrollment, shared_cluster, systemd
+from pyalluxio.processes.up import (
+    enrollment,
+    environment,
+    fitting,
+    host_cache,
+    reenrollment,
+    shared_cluster,
+    sizes,
+    systemd,
+)
 from pyalluxio.processes.up import storage as storages
 from pyalluxio.processes.up.host_cache import HostCache
 from pyalluxio.processes.up.storage import Storage
-from pyalluxio.wire.gen.join_pb2 import ClusterDescription
+from pyalluxio.wire.gen.join_pb2 import ClusterDescription, HostCertificate
 
 VARIABLE = "ALLUXIO_JOIN_TOKEN"
 TOKEN_FILE_BYTES_MAX = 16_384
 HEARD_WITHIN_S = 5
+
+
+class _Sizing(NamedTuple):
+    """The options from which a new host's workers follow."""
+
+    cache_size: str | None
+    workers: fitting.Workers
 
 
 @click.command(context_settings=HELP_NAMES)
@@ -54,6 +71,7 @@ HEARD_WITHIN_S = 5
 @click.option("--mount", "mount_at", metavar="DIR", help="Also show the storage, or all of several, in this folder.")
 @click.option("-o", "mount_options", multiple=True, metavar="OPTIONS", help="For the folder of --mount.")
 @click.option("--cache-size", metavar="SIZE", help="Such as 20GB.  [default: half of the free disk space]")
+@commands.workers_option
 @click.option("--port", type=click.IntRange(1, 65535), help="Of this host's S3 endpoint, as for `up`.")
 @sharing.host_option
 @click.option("--via", metavar="HOST", help="A running master, if those in the token are gone.")
@@ -100,7 +118,8 @@ def join(
     with HostCache.locked(folder, report, may_have_moved=True) as cache:
         is_new = cache.cluster is None
         if is_new:
-            _enter(cache, invocation, token, host)
+            _enter(cache, invocation, token, host, _Sizing(for_up["cache_size"], for_up["workers"]))
+            for_up["workers"] = None
         else:
             _resume(cache, token, host)
     os.environ.update(of_user)
@@ -178,7 +197,7 @@ def _resume(cache: HostCache, token: JoinToken, host: str | None) -> None:
         reenrollment.enroll_again(cache, token, host, description.masters)
 
 
-def _enter(cache: HostCache, invocation: Invocation, token: JoinToken, host: str | None) -> None:
+def _enter(cache: HostCache, invocation: Invocation, token: JoinToken, host: str | None, sizing: _Sizing) -> None:
     """Make all checks, and write the folder; after a failure it is gone."""
     names = {each.name for each in cache.folder.iterdir()}
     if names - local_cluster.LEFTOVERS - ({"conf"} if local_cluster.UP_FILE in names else set()):
@@ -187,7 +206,7 @@ def _enter(cache: HostCache, invocation: Invocation, token: JoinToken, host: str
         shutil.rmtree(cache.folder / "conf", ignore_errors=True)  # of a `join` that was killed
         cache.folder.chmod(0o700)
         cache.save()
-        cluster = _checked_host(cache, invocation, token, host)
+        cluster = _checked_host(cache, invocation, token, host, sizing)
         cache.save()
         cluster.write()
     except BaseException:
@@ -196,7 +215,9 @@ def _enter(cache: HostCache, invocation: Invocation, token: JoinToken, host: str
         raise
 
 
-def _checked_host(cache: HostCache, invocation: Invocation, token: JoinToken, host: str | None) -> LocalCluster:
+def _checked_host(
+    cache: HostCache, invocation: Invocation, token: JoinToken, host: str | None, sizing: _Sizing
+) -> LocalCluster:
     """Get this host's credential, and return its part of the cluster."""
     sharing.require_own_user()
     cluster, tls = (
@@ -213,6 +234,7 @@ def _checked_host(cache: HostCache, invocation: Invocation, token: JoinToken, ho
     cluster.overrides = dict(description.properties) | cluster.overrides
     cluster.formatted = True  # an empty journal is filled by the leader, and never founds a cluster
     cluster.share = share = Share(token.role, contact.own_address, description.user, description.shares_keys)
+    is_automatic = not isinstance(sizing.workers, int)
     if token.role == CLIENT:
         write_file(cache.folder / settings.TOKEN_FILE, token.secret.encode(), mode=0o600)
     else:
@@ -220,14 +242,42 @@ def _checked_host(cache: HostCache, invocation: Invocation, token: JoinToken, ho
         checks = invocation.configuration("master")
         hadoop = environment.hadoop_files(checks.text(environment.HADOOP_FILES))
         cache.storages = _checked_storages(description, checks.with_overrides(hadoop | cluster.overrides))
-        ports, key = shared_cluster.ports_of(cluster.members), node_certificate.request(tls)
-        reply = asyncio.run(enrollment.enroll(token, tls / CA_FILE, share.host, ports, key))
+        size_bytes = None if sizing.cache_size is None else bytes_of(sizing.cache_size)
+        cluster.set_group(fitting.fit(cache, size_bytes, sizing.workers, cluster.overrides).worker_count)
+        reply = _enroll(cluster, token, share.host, may_shrink=is_automatic)
         node_certificate.install(tls, reply.certificate)
         if token.role == MASTER:
             write_file(tls / AUTHORITY / CA_FILE, contact.authority_pem.encode(), folder_mode=0o700)
             write_file(tls / AUTHORITY / CA_KEY_FILE, reply.authority_key.encode(), mode=0o600)
-    asyncio.run(_check_others(cache, conf.Configuration().with_overrides(cluster.client_properties()), share, rpc_port))
+    configuration = conf.Configuration().with_overrides(cluster.client_properties())
+    count = sizes.workers_beside(asyncio.run(_check_others(cache, configuration, share, rpc_port)))
+    if is_automatic and count < len(cluster.workers):
+        report(f"This host runs {count} worker(s), since jobs start more slowly with each further one in the cache.")
+        cluster.set_group(count)
     return cluster
+
+
+def _enroll(cluster: LocalCluster, token: JoinToken, host: str, *, may_shrink: bool) -> HostCertificate:
+    """Return this host's certificate. may_shrink  it runs one worker if the ports of further ones are closed"""
+    tls = cluster.folder / settings.TLS_FOLDER
+    key = node_certificate.request(tls)
+
+    def attempt() -> HostCertificate:
+        return asyncio.run(enrollment.enroll(token, tls / CA_FILE, host, shared_cluster.ports_of(cluster.members), key))
+
+    try:
+        return attempt()
+    except FailedPrecondition:
+        if not (may_shrink and cluster.is_group):
+            raise
+    count, ports = len(cluster.workers), shared_cluster.shown_ports(cluster)
+    cluster.set_group(1)
+    certificate = attempt()
+    report(
+        f"Warning: This host runs one worker instead of {count}, since the leader cannot reach their ports. "
+        f"For faster first reads, open {ports}, and run `alluxio up --workers auto`."
+    )
+    return certificate
 
 
 def _checked_storages(description: ClusterDescription, checks: conf.Configuration) -> dict[str, Storage]:
@@ -243,8 +293,8 @@ def _checked_storages(description: ClusterDescription, checks: conf.Configuratio
     return checked
 
 
-async def _check_others(cache: HostCache, configuration: conf.Configuration, share: Share, rpc_port: int) -> None:
-    """Check that this host can log in, and reaches the running masters and workers."""
+async def _check_others(cache: HostCache, configuration: conf.Configuration, share: Share, rpc_port: int) -> int:
+    """Check that this host can log in, and reaches the running masters and workers; return the number of workers."""
     others = [each for each in await shared_cluster.masters_of(configuration) if each.host != share.host]
     addresses = [f"{each.host}:{rpc_port}" for each in others if each.answers]
     if share.role == MASTER:
@@ -258,5 +308,6 @@ async def _check_others(cache: HostCache, configuration: conf.Configuration, sha
     async with await AsyncFileSystem.connect(configuration=configuration, may_fall_back=False) as fs:
         workers = await WorkerAdministration(fs.context.master).workers()
         await cache.read_storages(fs)
-    addresses += [each.rpc_address for each in workers if each.state == IN_SERVICE and each.silent_s < HEARD_WITHIN_S]
-    await enrollment.require_reachable(addresses)
+    running = [each.rpc_address for each in workers if each.state == IN_SERVICE and each.silent_s < HEARD_WITHIN_S]
+    await enrollment.require_reachable(addresses + running)
+    return len(running)

@@ -84,8 +84,9 @@ def _depart(cache: HostCache, host: str, wait_s: float, *, force: bool) -> None:
     shared_cluster.without(members, host)
     cache.unmount_folders(force=force)
     try:
-        if not any(process.role == "worker" for process in cache.running()):
-            raise FailedPrecondition("The worker does not run, and may have the only copy of a file: run `alluxio up`.")
+        if sum(process.role == "worker" for process in cache.running()) < len(cache.existing.workers):
+            which = "A worker" if cache.existing.is_group else "The worker"
+            raise FailedPrecondition(f"{which} does not run, and may have the only copy of a file: run `alluxio up`.")
         cache.drain(wait_s)
     except AlluxioError as error:
         if not force:

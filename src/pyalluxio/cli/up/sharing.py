@@ -42,7 +42,7 @@ if TYPE_CHECKING:
 OWN_TOKEN_MS = 600_000
 DOWN_WAIT_S = 3.0  # for an election, or for uploads that are about to end
 # The arguments of `up` that concern only this host.
-_OF_THE_HOST = ("mount_at", "mount_options", "fallback", "cache_size", "port", "folder")
+_OF_THE_HOST = ("mount_at", "mount_options", "fallback", "cache_size", "workers", "port", "folder")
 _LINES = """
 The cache is shared. Run one of these lines on each further host, and keep them secret:
 
@@ -280,14 +280,14 @@ def _print_lines(cache: HostCache) -> None:
         _LINES.format(
             master=invite.create(cache, MASTER),
             worker=invite.create(cache, WORKER),
-            ports=", ".join(map(str, shared_cluster.ports_of(cache.existing.members))),
+            ports=shared_cluster.shown_ports(cache.existing),
             survives=shared_cluster.what_survives(shared_cluster.masters(cache.existing)),
         )
     )
 
 
 def go_down(cache: HostCache, wait_s: float, again: str, *, force: bool) -> None:
-    """Stop one host of a shared cache. Other hosts may keep writing, so it waits only for its own worker's files."""
+    """Stop one host of a shared cache. Other hosts may keep writing, so it waits only for its own workers' files."""
     notes = []
     if cache.has_moved:  # the leader would drain the machine that has the address
         notes.append(cache.why_foreign())

@@ -16,13 +16,16 @@ def warn_of_void_options(cache: HostCache, invocation: Invocation, mount_options
     """Compare the command line with what the processes of this host have got."""
     client = cache.client_configuration()
     if not cache.existing.workers:
-        warn_if_given("--cache-size", "--host", because="this host is only a client of the shared cache")
+        warn_if_given("--cache-size", "--workers", "--host", because="this host is only a client of the shared cache")
         invocation.warn_of_useless(client, invocation.given, is_for_client=True)
     elif sizes.QUOTA in invocation.given:
         warn_if_given("--cache-size", because=f"-D{sizes.QUOTA} takes precedence")
     _, properties = local_cluster.split_ports(invocation.given)  # the start has reported the ports that stay
+    divided = {key for member in cache.existing.workers for key in cache.existing.share_of(member)}
+    processes = cache.processes() if properties else []
     for key, value in properties.items():
-        if roles := [each.role for each in cache.processes() if value and each.overrides.get(key, value) != value]:
+        roles = dict.fromkeys(each.role for each in processes if each.overrides.get(key, value) != value)
+        if value and roles and key not in divided:
             warn(f"-D{key} has no effect on the {' and the '.join(roles)}: `up` or one of its options sets that.")
     # The command that mounts prints these as well, but `up` shows only its errors.
     for sentence in options.without_effect(mount_options):

@@ -18,6 +18,8 @@ import signal
 import subprocess
 import sys
 import time
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -107,11 +109,12 @@ class LocalProcess:
 
     def running(self) -> Identity | None:
         """Return the running process, or None."""
-        if (identity := proc.recorded(self._pid_file)) is not None and identity.is_alive():
-            return identity
-        # A process's own children inherit its environment and are younger: the eldest is the process.
-        found = proc.with_variable(ready.READY_FILE_VARIABLE, str(self.ready_file))
-        return found[0] if found else None
+        return identities_of([self])[0]
+
+    def recorded(self) -> Identity | None:
+        """Return the process that its pid file names, if that runs."""
+        identity = proc.recorded(self._pid_file)
+        return identity if identity is not None and identity.is_alive() else None
 
     def facts(self, identity: Identity) -> dict[str, Any] | None:
         """Return what the running process announced (`rpc`, `web`, `journal`, or `error`); None before that."""
@@ -230,6 +233,28 @@ class LocalProcess:
         for path in (self._pid_file, self.ready_file):
             with suppress(OSError):  # a read-only disk must not keep the next process from being stopped
                 path.unlink()
+
+
+def identities_of(processes: Sequence[LocalProcess]) -> list[Identity | None]:
+    """Return `running` for each process, with at most one search through the processes of the host."""
+    recorded = [process.recorded() for process in processes]
+    # A process's own children inherit its environment and are younger: the eldest is the process.
+    found = [] if all(recorded) else proc.values_of(ready.READY_FILE_VARIABLE)
+    eldest = {file: identity for identity, file in reversed(found)}
+    return [each or eldest.get(str(process.ready_file)) for process, each in zip(processes, recorded, strict=True)]
+
+
+def running_among(processes: Sequence[LocalProcess]) -> list[LocalProcess]:
+    return [process for process, identity in zip(processes, identities_of(processes), strict=True) if identity]
+
+
+def stop_together(processes: Sequence[LocalProcess]) -> None:
+    """Stop processes that do not depend on each other. A host that shuts down has no time for one after the other."""
+    if len(processes) == 1:
+        processes[0].stop()
+    elif processes:
+        with ThreadPoolExecutor(len(processes)) as threads:
+            list(threads.map(LocalProcess.stop, processes))
 
 
 def last_line(path: Path, begin: int = 0) -> str:

@@ -142,6 +142,14 @@ def name_of(pid: int) -> str:
 
 def with_variable(name: str, value: str | None = None) -> list[Identity]:
     """Return the processes of this user that were started with an environment variable; None: with any value."""
+    return [identity for identity, actual in values_of(name) if value in (None, actual)]
+
+
+def values_of(name: str) -> list[tuple[Identity, str]]:
+    """Return the processes of this user that have an environment variable, the eldest first, each with its value.
+
+    Cost:  it reads the environment of every process of the host.
+    """
     import psutil
 
     found = []
@@ -149,11 +157,11 @@ def with_variable(name: str, value: str | None = None) -> list[Identity]:
         with contextlib.suppress(psutil.Error, OSError):
             process = psutil.Process(pid)
             actual = process.environ().get(name)
-            if actual is None or value not in (None, actual) or process.uids().effective != os.geteuid():
+            if actual is None or process.uids().effective != os.geteuid():
                 continue
             if (ticks := start_ticks(pid)) is not None:
-                found.append(Identity(pid, ticks))
-    return sorted(found, key=lambda identity: identity.start_ticks)
+                found.append((Identity(pid, ticks), actual))
+    return sorted(found, key=lambda each: each[0].start_ticks)
 
 
 def is_free(host: str, port: int) -> bool:

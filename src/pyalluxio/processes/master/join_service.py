@@ -25,12 +25,14 @@ from pyalluxio import path as paths
 from pyalluxio.conf.addresses import JOURNAL_PORT, split
 from pyalluxio.errors import AccessDenied, ConfigurationError, FailedPrecondition, InvalidArgument, PermissionDenied
 from pyalluxio.journal.entries import TokenEntry
+from pyalluxio.master.blocks.workers import WorkerState
 from pyalluxio.master.master import Master
 from pyalluxio.master.ops import cache_settings, credentials
 from pyalluxio.master.ops.context import OpContext
 from pyalluxio.master.rpc.security.auth_service import write_credentials
 from pyalluxio.master.state.tx import TOKENS
 from pyalluxio.processes import local_cluster
+from pyalluxio.processes.local.worker_shares import WORKERS_MAX
 from pyalluxio.processes.setup import authority
 from pyalluxio.processes.setup.authority import Authority
 from pyalluxio.processes.setup.secure_files import AUTHORITY
@@ -45,7 +47,7 @@ from pyalluxio.wire.server.handlers import Call
 log = logging.getLogger(__name__)
 
 PARENT: Final = credentials.INVITATION
-PORTS_MAX: Final = 4
+PORTS_MAX: Final = 2 + WORKERS_MAX
 KEY_LENGTH_MAX: Final = 1024
 CALL_BACK_TIMEOUT_S: Final = 5.0
 
@@ -202,7 +204,11 @@ class JoinService:
         elif request.is_cancelled:
             await self._master.block_master.return_worker(request.host, None)
         else:
-            await self._master.block_master.remove_worker(request.host, None, is_disabled=False)
+            blocks = self._master.block_master
+            addresses = (each.address for each in blocks.registry.in_state(*WorkerState))
+            web_ports: list[int | None] = [each.web_port for each in addresses if each.host == request.host]
+            for web_port in web_ports or [None]:  # which reports that there is none
+                await blocks.remove_worker(request.host, web_port, is_disabled=False)
         return pb.Done()
 
     async def revoke_host(self, request: pb.RevokeHostRequest, call: Call) -> pb.Done:

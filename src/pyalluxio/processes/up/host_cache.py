@@ -1,4 +1,4 @@
-"""The local cluster of `alluxio up`: a master, a worker and a proxy, with the user's storages as mounts.
+"""The local cluster of `alluxio up`: a master, workers and a proxy, with the user's storages as mounts.
 
 Its root is read-only, so a write either reaches one of these storages or fails. Besides the files of every local
 cluster, its folder has:
@@ -53,10 +53,12 @@ from pyalluxio.processes import local_cluster
 from pyalluxio.processes.local import folder_claim, proc, starting
 from pyalluxio.processes.local.local_process import (
     START_TIMEOUT_S,
-    STOP_TIMEOUT_S,
     LocalProcess,
     StartFailed,
+    identities_of,
     make_folder,
+    running_among,
+    stop_together,
 )
 from pyalluxio.processes.local.starting import Report
 from pyalluxio.processes.local_cluster import HOST, PROXY_HOST, PROXY_PORT, UP_FILE, LocalCluster
@@ -122,8 +124,15 @@ def named_folder() -> Path:
 
 def is_on_network(folder: Path) -> bool:
     """Return whether a folder, which may not exist yet, is on a file system that other hosts may have, too."""
-    existing = next(each for each in (folder, *folder.parents) if each.exists())
-    return file_system_type(str(existing)).startswith(NETWORK_FILE_SYSTEMS)
+    return file_system_of(folder).startswith(NETWORK_FILE_SYSTEMS)
+
+
+def file_system_of(folder: Path) -> str:
+    return file_system_type(str(nearest_existing(folder)))
+
+
+def nearest_existing(folder: Path) -> Path:
+    return next(each for each in (folder, *folder.parents) if each.exists())
 
 
 def claimed(folder: Path) -> contextlib.AbstractContextManager[None]:
@@ -320,7 +329,7 @@ class HostCache:
         return self.cluster
 
     def processes(self) -> list[LocalProcess]:
-        """Return master, worker and proxy, running or not."""
+        """Return master, workers and proxy, running or not."""
         if self.cluster is None:
             return []
         machine = conf.Machine()
@@ -329,11 +338,13 @@ class HostCache:
         return [*map(self.cluster.process_of, self.cluster.members), proxy]
 
     def running(self) -> list[LocalProcess]:
-        return [process for process in self.processes() if process.running() is not None]
+        return running_among(self.processes())
 
     def runs_other_version(self) -> bool:
         """Return whether a server was started before this version of the program was installed."""
-        facts = (each.facts(identity) for each in self.processes() if (identity := each.running()) is not None)
+        processes = self.processes()
+        found = zip(processes, identities_of(processes), strict=True)
+        facts = (each.facts(identity) for each, identity in found if identity is not None)
         return any(each.get("version", __version__) != __version__ for each in facts if each)
 
     @property
@@ -356,8 +367,8 @@ class HostCache:
             "another port with --port."
         )
 
-    def start(self, properties: Mapping[str, str], warn: local_cluster.Warn) -> None:
-        """Start what does not run, all at the same time, and wait until it serves."""
+    def start(self, properties: Mapping[str, str], warn: local_cluster.Warn, worker_count: int = 1) -> None:
+        """Start what does not run, all at the same time, and wait until it serves. Only a new cache takes the count."""
         if not (self.folder / UP_FILE).exists():
             if any(each.name != folder_claim.CLAIM_FILE for each in self.folder.iterdir()):
                 raise FailedPrecondition(
@@ -370,8 +381,9 @@ class HostCache:
             properties = {**properties, up_cluster.ID: secrets.token_hex(16)}
         if self.has_old_cap:
             properties = {sizes.PROXY_PROCESSES: "", **properties}
+        workers = worker_count if self.cluster is None else None
         self.cluster = local_cluster.create_or_start(
-            self.folder, None, None, properties, wait_s=0.0, report=self._report_unusual, warn=warn
+            self.folder, None, workers, properties, wait_s=0.0, report=self._report_unusual, warn=warn, is_group=True
         )
         processes = self.processes()
         try:
@@ -399,11 +411,11 @@ class HostCache:
 
     def stop(self, roles: tuple[str, ...] = ("master", "worker", "proxy")) -> None:
         """Stop processes, each before those that it calls."""
-        if all(process.role in roles for process in self.processes()):
+        processes = self.processes()
+        if all(process.role in roles for process in processes):
             self.supervisor.stop()
-        for process in reversed(self.processes()):
-            if process.role in roles:
-                process.stop(timeout_s=STOP_TIMEOUT_S)
+        for role in ("proxy", "worker", "master"):
+            stop_together([process for process in processes if process.role == role and role in roles])
 
     def go_down(self, *, is_in_doubt: bool = False) -> None:
         """Stop all processes, and record that if the disk allows it. is_in_doubt  files may not be stored yet"""
@@ -430,9 +442,8 @@ class HostCache:
             raise
 
     def drain(self, wait_s: float) -> None:
-        """Wait until a shared cache no longer needs this host's worker. Raises FailedPrecondition."""
-        host = self.existing.workers[0].host
-        self.call(lambda fs: shared_cluster.drain(fs, host, wait_s, self.report), wait_s + CALLS_TIMEOUT_S)
+        """Wait until the cache no longer needs this host's workers. Raises FailedPrecondition."""
+        self.call(lambda fs: shared_cluster.drain(fs, self.existing, wait_s, self.report), wait_s + CALLS_TIMEOUT_S)
 
     # --- clients on this host
 

@@ -1,4 +1,4 @@
-"""What the commands on one host of a shared cache ask of the others: who leads, and taking a worker out of service."""
+"""What the commands on one host of a shared cache ask of the others: who leads, and taking workers out of service."""
 
 from __future__ import annotations
 
@@ -34,6 +34,14 @@ RUNNING_WITHIN_S = 3  # workers report every second, except in large clusters
 
 class Leaderless(Unavailable):
     """No master leads; the processes of this host keep running, since the others may be waiting for them."""
+
+
+class StillNeeded(FailedPrecondition):
+    """A worker has data that exists nowhere else."""
+
+    def __init__(self, reason: str) -> None:
+        super().__init__(f"{reason}, so it stays. Give it more time with --wait.")
+        self.reason = reason
 
 
 class MasterState(NamedTuple):
@@ -159,6 +167,13 @@ def ports_of(members: Iterable[Member]) -> list[int]:
     return ports
 
 
+def shown_ports(cluster: LocalCluster) -> str:
+    """Return `ports_of` for people, with those of several workers as a range."""
+    of_workers = ports_of(cluster.workers)
+    span = f"{min(of_workers)} to {max(of_workers)}" if cluster.is_group else of_workers[0]
+    return ", ".join(map(str, [*ports_of(cluster.masters), span]))
+
+
 async def lead_here(fs: AsyncFileSystem, cluster: LocalCluster) -> None:
     """Make this host's master the leader."""
     own = cluster.masters[0]
@@ -188,23 +203,32 @@ async def stays_heard(fs: AsyncFileSystem, host: str) -> bool:
     return False
 
 
-async def drain(fs: AsyncFileSystem, host: str, wait_s: float, report: Report) -> None:
-    """Take a host's worker out of service, and wait until others have what only it had.
+async def drain(fs: AsyncFileSystem, cluster: LocalCluster, wait_s: float, report: Report) -> None:
+    """Take this host's workers out of service, and wait until other hosts or the storages have what only they had.
 
-    Raises:   FailedPrecondition: it is still needed, and back in service.
+    Raises:   FailedPrecondition: one is still needed, and all are back in service.
     """
+    host, workers = cluster.workers[0].host, WorkerAdministration(fs.context.master)
+
+    async def take_out(*, is_cancelled: bool) -> None:
+        if cluster.is_shared:  # a host that is only a worker may not administer
+            await ask(fs, "DrainHost", host=host, is_cancelled=is_cancelled)
+            return
+        for worker in await workers_at(fs, host):
+            await (workers.enable(worker) if is_cancelled else workers.remove(worker, disable=False))
+
     report("Moving the data that only this host has ...")
     refresh_s = fs.configuration.duration_ms("alluxio.user.worker.list.refresh.interval") / 1000
-    await ask(fs, "DrainHost", host=host)
     try:
-        needed = await WorkerAdministration(fs.context.master).until_idle(
+        await take_out(is_cancelled=False)
+        needed = await workers.until_idle(
             await workers_at(fs, host), clients_ask_every_s=refresh_s, timeout_s=refresh_s + wait_s
         )
         if needed:
-            raise FailedPrecondition(f"{what_keeps(needed[0])}, so it stays. Give it more time with --wait.")
+            raise StillNeeded(what_keeps(needed[0]))
     except BaseException:
         with contextlib.suppress(AlluxioError, TimeoutError):
-            await wait_for(ask(fs, "DrainHost", host=host, is_cancelled=True), LEADER_WAIT_S)
+            await wait_for(take_out(is_cancelled=True), LEADER_WAIT_S)
         raise
 
 

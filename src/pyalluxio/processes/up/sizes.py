@@ -10,12 +10,20 @@ from typing import NamedTuple
 
 from pyalluxio.conf.computed import affordable_processes, worker_processes
 from pyalluxio.errors import InvalidArgument, ResourceExhausted
+from pyalluxio.processes.local.worker_shares import PROCESSES, UPLOAD_MEMORY, WORKERS_MAX
 
 MB, GB = 1 << 20, 1 << 30
 QUOTA = "alluxio.worker.tieredstore.level0.dirs.quota"
 CACHE_BYTES_MIN = 64 * MB  # one block
 PROXY_PROCESSES = "alluxio.proxy.processes"
-UPLOADS_BYTES_MIN, UPLOADS_BYTES_MAX = 64 * MB, 512 * MB
+UPLOADS_BYTES_MIN, UPLOADS_BYTES_MAX = 64 * MB, 512 * MB  # the latter for each worker
+# A worker's first reads fill one core, so a large host runs several workers.
+LARGE_HOST_CPUS_MIN, CPUS_FOR_A_WORKER = 16, 4
+MEMORY_FOR_A_WORKER_BYTES = 16 * GB  # of which its full buffers take a twelfth
+# A hash fills workers unevenly, and the more so the fewer blocks they hold.
+CACHE_FOR_A_WORKER_BYTES = GB
+# Each process of a job pays for each worker of the cluster. Beyond this number, a host joins with one.
+CLUSTER_WORKERS_MAX = 128
 
 
 class Room(NamedTuple):
@@ -53,14 +61,36 @@ def cache_bytes(room: Room, wanted_bytes: int | None, folder: str) -> int:
     return wanted_bytes
 
 
-def properties(room: Room) -> dict[str, str]:
-    """Return the properties that bound the servers' own memory."""
+def worker_count(room: Room, directory_bytes: int) -> int:
+    """Return how many workers a new cache runs; `directory_bytes` is the size of its smallest storage directory."""
+    if room.cpus < LARGE_HOST_CPUS_MIN:
+        return 1
+    by_cpus, by_memory = room.cpus // CPUS_FOR_A_WORKER, room.memory_bytes // MEMORY_FOR_A_WORKER_BYTES
+    return max(1, min(by_cpus, by_memory, directory_bytes // CACHE_FOR_A_WORKER_BYTES, WORKERS_MAX))
+
+
+def workers_beside(other_count: int) -> int:
+    """Return the most workers with which a host joins a cache that has so many already."""
+    return max(1, CLUSTER_WORKERS_MAX - other_count)
+
+
+def require_room_for(count: int, directory_bytes: int) -> None:
+    """Raise InvalidArgument unless each of several workers gets a block's worth of a storage directory."""
+    if count > 1 and directory_bytes < count * CACHE_BYTES_MIN:
+        raise InvalidArgument(
+            f"A cache of {shown(directory_bytes)} is too small for {count} workers, which need "
+            f"{shown(count * CACHE_BYTES_MIN)}: choose a larger one, or add `--workers auto`."
+        )
+
+
+def properties(room: Room, workers: int = 1) -> dict[str, str]:
+    """Return the properties that bound the servers' own memory, for all workers of the host together."""
     affordable = affordable_processes(room.cpus, room.memory_bytes)
-    uploads_bytes = max(UPLOADS_BYTES_MIN, min(room.memory_bytes // 16, UPLOADS_BYTES_MAX))
+    uploads_bytes = max(UPLOADS_BYTES_MIN, min(room.memory_bytes // 16, workers * UPLOADS_BYTES_MAX))
     return {
         "alluxio.worker.tieredstore.level0.alias": "MEM" if room.is_in_memory else "SSD",
-        "alluxio.worker.serving.processes": str(worker_processes(affordable, room.memory_bytes)),
-        "alluxio.underfs.object.store.upload.memory.max": str(uploads_bytes),
+        PROCESSES: str(worker_processes(affordable, room.memory_bytes)),
+        UPLOAD_MEMORY: str(uploads_bytes),
     }
 
 

@@ -1,0 +1,127 @@
+"""How many workers a host runs, what each of them gets, and how their copies count."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import pytest
+
+from pyalluxio import conf
+from pyalluxio.client import worker_groups
+from pyalluxio.client.file_info import WorkerAddress, WorkerInfo
+from pyalluxio.errors import InvalidArgument
+from pyalluxio.processes import local_cluster
+from pyalluxio.processes.local.worker_shares import PROCESSES, UPLOAD_MEMORY
+from pyalluxio.processes.up import fitting, sizes
+from pyalluxio.processes.up.host_cache import HostCache
+from pyalluxio.processes.up.sizes import GB, MB, QUOTA
+from pyalluxio.worker.disk.tier_config import tier_directories
+from pyalluxio.worker.masters.spare_replicas import _candidates
+
+
+def pretend(monkeypatch: pytest.MonkeyPatch, cpus: int, memory_gb: int) -> None:
+    machine = conf.Machine(cpus=cpus, memory_bytes=memory_gb * GB)
+    monkeypatch.setattr(conf.Machine, "room_bytes", lambda self, folder: 1000 * GB)
+    monkeypatch.setattr(conf, "Machine", lambda: machine)
+
+
+def cache_with(folder: Path, count: int, properties: dict[str, str]) -> HostCache:
+    cluster = local_cluster.make(folder, 1, 1, properties, lambda moved: None)
+    cluster.set_group(count)
+    return HostCache(folder, print, cluster=cluster)
+
+
+@pytest.mark.parametrize(
+    ("cpus", "memory_gb", "size_gb", "workers", "processes"),
+    [
+        (2, 8, None, 1, 1),
+        (15, 512, None, 1, 7),
+        (16, 31, None, 1, 7),
+        (16, 32, None, 2, 4),
+        (32, 256, None, 8, 2),
+        (64, 512, None, 16, 1),
+        (200, 2048, None, 16, 1),
+        (200, 8, None, 1, 4),
+        (64, 512, 3, 3, 5),
+    ],
+)
+def test_the_workers_follow_the_host(
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    cpus: int,
+    memory_gb: int,
+    size_gb: int | None,
+    workers: int,
+    processes: int,
+) -> None:
+    """Together they must take no more than the host has, and a small host or container runs one, as ever."""
+    pretend(monkeypatch, cpus, memory_gb)
+    fit = fitting.fit(HostCache(tmp_path, print), size_gb and size_gb * GB, None, {})
+    cluster = cache_with(tmp_path, fit.worker_count, fit.properties).existing
+    own = [cluster.properties_of(member) for member in cluster.workers]
+    assert [int(each[PROCESSES]) for each in own] == [processes] * workers
+    assert sum(int(each[QUOTA]) for each in own) == (size_gb or 500) * GB
+    assert sum(int(each[UPLOAD_MEMORY]) for each in own) == min(workers * 512 * MB, memory_gb * GB // 16)
+
+
+def test_a_large_cluster_gets_one_worker_for_a_host() -> None:
+    """A hundred hosts with 16 each would be too many for the leader, and for each process of a job."""
+    counts: list[int] = []
+    for _ in range(100):
+        counts.append(min(12, sizes.workers_beside(sum(counts))))
+    assert counts == [12] * 10 + [8] + [1] * 89
+
+
+def test_a_folder_keeps_its_workers_until_an_option_changes_them(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Another number would lose most of its hits."""
+    pretend(monkeypatch, 64, 512)
+    kept = {QUOTA: str(100 * GB), UPLOAD_MEMORY: str(512 * MB), PROCESSES: "16"}
+    cache = cache_with(tmp_path, 1, kept)
+    assert [fitting.fit(cache, size, None, {}).worker_count for size in (None, 200 * GB)] == [1, 1]
+    changed = fitting.fit(cache, None, "auto", {})
+    assert (changed.worker_count, changed.properties[UPLOAD_MEMORY]) == (16, str(8 * GB))
+    assert QUOTA not in changed.properties
+    assert (
+        UPLOAD_MEMORY not in fitting.fit(cache_with(tmp_path, 1, kept | {UPLOAD_MEMORY: "1GB"}), None, 4, {}).properties
+    )
+    for size_bytes, given in ((512 * MB, {}), (None, {sizes.QUOTA: "512MB"})):
+        with pytest.raises(InvalidArgument, match="too small for 16 workers, which need 1 GB"):
+            fitting.fit(cache_with(tmp_path, 16, kept), size_bytes, None, given)
+
+
+def test_the_directories_of_a_user_are_divided(tmp_path: Path) -> None:
+    """Two workers cannot have one folder, and each with the whole quota would overfill the disks."""
+    tiers = {
+        "alluxio.worker.tieredstore.levels": "2",
+        QUOTA: "2GB",
+        "alluxio.worker.tieredstore.level1.alias": "HDD",
+        "alluxio.worker.tieredstore.level1.dirs.path": "/a,/b/",
+        "alluxio.worker.tieredstore.level1.dirs.quota": "4GB,8GB",
+    }
+    cluster = cache_with(tmp_path, 2, tiers).existing
+    cluster.write()
+    assert json.loads((tmp_path / "cluster.json").read_text()).keys().isdisjoint({"members", "own"}), "as 0.6 reads it"
+    assert local_cluster.open_existing(tmp_path) == cluster
+    found = [tier_directories(cluster.configuration_of(member)) for member in cluster.workers]
+    assert [[(Path(each.path).parent, each.spec.capacity_bytes // GB) for each in own] for own in found] == [
+        [(tmp_path / "worker1/tier", 1), (Path("/a"), 2), (Path("/b"), 4)],
+        [(tmp_path / "worker2/tier", 1), (Path("/a/worker2"), 2), (Path("/b/worker2"), 4)],
+    ]
+
+
+def worker(host: str, port: int, *, is_grouped: bool = True) -> WorkerInfo:
+    tiers = ((worker_groups.TIER, host),) if is_grouped else ()
+    return WorkerInfo(port, WorkerAddress(host, port, port, tiers=tiers), "ACTIVE", GB, 0)
+
+
+def test_a_hot_block_goes_to_other_hosts_first() -> None:
+    """A second copy of a model on its host would only take CPU time and the page cache."""
+    a1, a2, b1, b2 = workers = [worker(host, port) for host in "ab" for port in (1, 2)]
+    assert _candidates(workers, {a1.address}, 64 * MB) == _candidates(workers, {a1.address}, MB) == [b1, b2]
+    assert _candidates(workers, {a1.address, b1.address}, 64 * MB) == []
+    assert _candidates(workers, {a1.address, b1.address}, MB) == [a2, b2]
+    by_hand = [worker("a", port, is_grouped=False) for port in (1, 2)]
+    assert _candidates(by_hand, {by_hand[0].address}, 64 * MB) == by_hand[1:]
