@@ -5,10 +5,11 @@ Source:   https://docs.aws.amazon.com/AmazonS3/latest/userguide/checking-object-
 
 from __future__ import annotations
 
+import asyncio
 import base64
 import hashlib
 import zlib
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from functools import cache, partial
 from typing import Any, Protocol
 
@@ -20,6 +21,7 @@ PREFIX = "x-amz-checksum-"
 _SETTINGS = ("algorithm", "mode", "type")  # these headers have the prefix, but no checksum
 # The checksum of an object follows from those of its parts only with these. The values are anycrc's names.
 CRCS = {"crc32": "CRC32", "crc32c": "CRC32-ISCSI", "crc64nvme": "CRC64-NVME"}
+INLINE_BYTES_MAX = 128 << 10  # hashing more than this is worth a thread
 
 
 class Hash(Protocol):
@@ -38,6 +40,39 @@ class _Crc:
 
     def digest(self) -> bytes:
         return self._value.to_bytes(self._digest_bytes)
+
+
+class Summing:
+    """Gives the pieces of one content to some hashes. Each hash has its own thread, so the slowest sets the pace."""
+
+    def __init__(self, hashes: Iterable[Hash]) -> None:
+        self._hashes = list(hashes)
+        self._under_way: list[asyncio.Future[None]] = []
+
+    async def add(self, piece: bytes) -> None:
+        """Begin with the next piece, which must stay unchanged until the next call."""
+        await self.finish()
+        if len(piece) <= INLINE_BYTES_MAX:
+            for each in self._hashes:
+                each.update(piece)
+        else:
+            loop = asyncio.get_running_loop()
+            self._under_way = [loop.run_in_executor(None, each.update, piece) for each in self._hashes]
+
+    async def finish(self) -> None:
+        """Wait until the hashes have all pieces so far."""
+        while self._under_way:
+            await self._under_way.pop()
+
+    def beside(self, write: Callable[[bytes], Awaitable[object]]) -> Callable[[bytes], Awaitable[None]]:
+        """Return a function that hashes a piece while it is being written."""
+
+        async def write_and_sum(piece: bytes) -> None:
+            await self.add(piece)
+            await write(piece)
+            await self.finish()
+
+        return write_and_sum
 
 
 @cache

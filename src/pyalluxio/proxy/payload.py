@@ -5,7 +5,6 @@ The comparison comes after the last piece, so a reader must not publish anything
 
 from __future__ import annotations
 
-import asyncio
 import base64
 import binascii
 import hashlib
@@ -26,8 +25,6 @@ BODY_BYTES_MAX = 5 << 40  # the largest object of S3
 # A multiple of the chunks that writers send, which they would otherwise copy once more.
 PIECE_BYTES = 2 << 20
 PARTS_HELD_MAX = 4096
-# Hashing more than this is worth a thread, which runs while the piece is written and the next one arrives.
-INLINE_BYTES_MAX = 128 << 10
 # With this much credit, even wide buffers empty within a second. A long wait for less shows a slow line.
 AMPLE_CREDIT_BYTES, LONG_WAIT_S = 32 << 20, 0.2
 _SHA256 = re.compile(r"[0-9a-fA-F]{64}")
@@ -111,20 +108,14 @@ class Payload:
     async def pieces(self, credit: Credit | None = None) -> AsyncGenerator[bytes, None]:
         """Yield the content in pieces, no faster than `credit` allows. Raises Refusal; ClientGone."""
         length = 0
-        hashing: asyncio.Future[None] | None = None
+        summing = checksums.Summing((self._md5, *self._hashes.values()))
         async for piece in self._gathered(credit):
             length += len(piece)
             if self.length is not None and length > self.length:
                 break
-            if hashing is not None:
-                await hashing
-            if len(piece) <= INLINE_BYTES_MAX:
-                self._hash(piece)
-            else:
-                hashing = asyncio.get_running_loop().run_in_executor(None, self._hash, piece)
+            await summing.add(piece)  # which goes on while the piece is written, and the next one arrives
             yield piece
-        if hashing is not None:
-            await hashing
+        await summing.finish()
         if self.length is not None and length != self.length:
             raise Refusal("IncompleteBody", f"The request names {self.length} bytes, but its body has {length}.")
         self._compare()
@@ -161,11 +152,6 @@ class Payload:
         elif time.monotonic() - asked_s > LONG_WAIT_S:
             buffer.narrow()
         return credit_bytes or math.inf
-
-    def _hash(self, piece: bytes) -> None:
-        self._md5.update(piece)
-        for each in self._hashes.values():
-            each.update(piece)
 
     def _compare(self) -> None:
         if self._wanted_sha256 and self._hashes["sha256"].digest().hex() != self._wanted_sha256:

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import base64
 import hashlib
+import threading
 import zlib
+from random import Random
 from types import SimpleNamespace
 from typing import Any
 
@@ -115,3 +117,36 @@ def test_a_completion_with_a_false_or_unverifiable_claim_is_refused(
     complete("sha1", {}, ChecksumSHA1=sum_of("sha1", PARTS[0]))
     with pytest.raises(Refusal, match=words):
         complete("sha1", headers, **of_part)
+
+
+@pytest.mark.parametrize("is_beside_write", [False, True])
+async def test_long_and_short_pieces_are_summed_in_order(is_beside_write):
+    """Long ones go to threads, and a short one that overtook them would give an object a wrong ETag."""
+    pieces = [Random(length).randbytes(length) for length in (1 << 20, 7, checksums.INLINE_BYTES_MAX + 1, 1 << 20, 0)]
+    hashes = {algorithm: checksums.new(algorithm) for algorithm in DIGESTS}
+    summing = checksums.Summing(hashes.values())
+    written = []
+
+    async def write(piece: bytes) -> None:
+        written.append(piece)
+
+    for piece in pieces:
+        await (summing.beside(write) if is_beside_write else summing.add)(piece)
+    if is_beside_write:
+        assert written == pieces
+    else:
+        await summing.finish()
+    for algorithm, summed in hashes.items():
+        (whole := checksums.new(algorithm)).update(b"".join(pieces))
+        assert summed.digest() == whole.digest(), algorithm
+
+
+async def test_the_hashes_of_a_long_piece_run_at_the_same_time():
+    """MD5 and SHA-256 would add up for each upload, and on the event loop they would delay all hits."""
+    both = threading.Barrier(2)
+    arrivals = []
+    waiting: Any = SimpleNamespace(update=lambda piece: arrivals.append(both.wait(timeout=60)))
+    summing = checksums.Summing([waiting, waiting])
+    await summing.add(bytes(1 << 20))
+    await summing.finish()
+    assert sorted(arrivals) == [0, 1]

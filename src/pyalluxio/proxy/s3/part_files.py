@@ -66,14 +66,8 @@ class NewPart:
         async def content(write: Write, _: Credit) -> Sums:
             md5 = hashlib.md5(usedforsecurity=False)
             hashes = {algorithm: checksums.new(algorithm) for algorithm in algorithms}
-
-            async def write_and_sum(piece: bytes) -> None:
-                await write(piece)
-                for each in (md5, *hashes.values()):
-                    each.update(piece)
-
             try:
-                await source.copy_to(write_and_sum)
+                await source.copy_to(checksums.Summing((md5, *hashes.values())).beside(write))
             except NotFound as error:
                 raise Refusal("ServiceUnavailable", f"A file was deleted during the copy: try again. {error}") from None
             sums.update({algorithm: checksums.value_of(summed) for algorithm, summed in hashes.items()})

@@ -29,6 +29,7 @@ from pyalluxio.errors import (
     NotFound,
     PermissionDenied,
 )
+from pyalluxio.proxy import checksums
 from pyalluxio.proxy.payload import Payload
 from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3 import attributes, conditions, etags, folders, hidden_objects
@@ -127,13 +128,7 @@ def _body_writer(payload: Payload, held: bytes | None) -> Callable[[Write, Credi
 async def fill_with(writer: AsyncFileWriter, source: Source, xattr: Mapping[str, bytes]) -> str:
     """Copy a source, give the file these attributes, and return its ETag; without one among them, it is the MD5."""
     md5 = None if xattr.get(ETAG) else hashlib.md5(usedforsecurity=False)
-
-    async def write(piece: bytes) -> None:
-        await writer.write(piece)
-        if md5 is not None:
-            md5.update(piece)
-
-    await source.copy_to(write)
+    await source.copy_to(writer.write if md5 is None else checksums.Summing([md5]).beside(writer.write))
     etag = xattr[ETAG].decode() if md5 is None else md5.hexdigest()
     writer.set_xattr({**attributes.filled(xattr), ETAG: etag.encode()})
     return etag
