@@ -28,7 +28,7 @@ from pyalluxio.obs.read_counts import Kind
 from pyalluxio.obs.request_id import HEADER
 from pyalluxio.wire import leases, pace
 from pyalluxio.wire.auth.sasl import CHANNEL_ID_HEADER, build_plain
-from pyalluxio.wire.gen import block_master_pb2, common_pb2, lease_pb2, sasl_pb2
+from pyalluxio.wire.gen import block_master_pb2, common_pb2, lease_pb2, news_pb2, sasl_pb2
 from pyalluxio.wire.links import call_frames, direct_link
 from pyalluxio.wire.links.link_frames import FrameReader
 from pyalluxio.wire.methods import Method, method
@@ -208,6 +208,7 @@ class _Worker:
     def __init__(self, number: int, files: dict[str, int]) -> None:
         self._host, self._paths, self._blocks = f"127.1.{number // 250}.{number % 250 + 1}", [*files], [*files.values()]
         self._pins = {"listId": 0, "version": 0}
+        self._news = news_pb2.News(mayHaveOrders=True)
 
     async def start(self, plan: Plan) -> None:
         self._has_ages = plan.has_ages
@@ -232,11 +233,14 @@ class _Worker:
         await asyncio.gather(self._renew(), *map(self._report, self._masters), *polls)
 
     async def _ask_for_pins(self) -> None:
+        if self._pins == {"listId": self._news.pinListId, "version": self._news.pinVersion}:
+            return
         reply = await self._leader.call(FILES, "GetPinnedFileIds", **self._pins)
         self._pins = {"listId": reply.listId or self._pins["listId"], "version": reply.version}
 
     async def _ask_for_orders(self) -> None:
-        await self._leader.call(FILES, "FileSystemHeartbeat", workerId=self._id)
+        if self._news.mayHaveOrders:
+            await self._leader.call(FILES, "FileSystemHeartbeat", workerId=self._id)
 
     async def _report(self, master: _Channel) -> None:
         sum_bytes, marks, rows_max = HITS_PER_S * HIT_BYTES, 0, 1
@@ -281,6 +285,7 @@ class _Worker:
         while True:
             last, asked_s, until_s = tenure.last, time.monotonic(), tenure.until_s
             request = lease_pb2.RenewRequest(holder=last.holder, leadership=last.leadership, number=last.number)
+            request.isHeartbeat = True
             request.waitS, request.reads.workerId = tenure.wait_s(asked_s), self._id
             if asked_s >= reported_s + REPORT_S * pace.poll_factor(reply.holderCount):
                 if has_statuses:
@@ -290,6 +295,7 @@ class _Worker:
                 reported_s = asked_s
             reply = await self._leader.call(leases.SERVICE, "RenewLease", request)
             tenure.accept(leases.Renewal(*(getattr(reply.renewal, name) for name in leases.Renewal._fields)), asked_s)
+            self._news = reply.news
             has_statuses |= bool(reply.statuses)
             _counts["reports with hits"] += bool(request.reads.used)
             _counts[LATE] += 0 < until_s < time.monotonic()
