@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import copy
+import random
 import socket
 from collections import defaultdict
 from collections.abc import AsyncIterator
@@ -99,6 +100,16 @@ async def test_wrong_guesses_are_limited_and_given_up_in_all_processes(mount: Mo
     assert 0 < len(wrong) <= GUESSED_FILES_MAX
     await mount.read("ann", [f"/top/other{-number}" for number in range(WRONG_AFTER_OPENS)])
     assert mount.given_up("ann") == wrong
+
+
+async def test_a_shuffled_reader_costs_the_first_process_little_and_hides_no_later_order(mount: Mount) -> None:
+    """With a message for each miss, the first process was the busiest by half."""
+    await mount.read("ann", random.Random(1).sample(PATHS[:600], 300))
+    with mock.patch.object(mount.processes[0].orders, "catch_up", wraps=mount.processes[0].orders.catch_up) as guesses:
+        await mount.read("ann", random.Random(2).sample(PATHS[:600], 160))
+    assert 0 < guesses.call_count <= 160 / 7
+    await mount.read("ann", PATHS[900:920])
+    assert set(mount.guessed(GuessedFiles)["ann"]) >= set(PATHS[920:928])
 
 
 async def test_the_next_tables_of_a_query_are_guessed(mount: Mount) -> None:

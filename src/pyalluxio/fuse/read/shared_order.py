@@ -29,6 +29,9 @@ from pyalluxio.fuse.kernel.routing import owner_of_path
 from pyalluxio.fuse.kernel.siblings import Siblings
 from pyalluxio.fuse.read.recent_opens import RecentOpens
 
+# Each report of a miss costs the first process time, and those of a shuffled reader lead to nothing. So after each 16
+# misses without a guess, a process leaves out one more between two reports, up to 7. The opens are all evaluated.
+MISSES_PER_STEP, UNREPORTED_MAX = 16, 7
 _FIRST, _PREFETCH = 0, "prefetch"
 
 
@@ -111,6 +114,7 @@ class _OwnOrder(ReadOrder):
         self._user = user
         self._prefetcher = prefetcher
         self._opened: deque[str] = deque(maxlen=GUESSED_FILES_MAX)  # an open may overtake its guess
+        self._miss_count = self._unreported_count = 0  # since the last guess, and since the last report
 
     def add_listing(self, paths: Sequence[str], *, is_continued: bool = False) -> None:
         if paths:
@@ -121,7 +125,12 @@ class _OwnOrder(ReadOrder):
         self._shared.note_open(self._user, path)
 
     def after_whole_read(self, now_s: float) -> GuessedFiles:
-        self._shared.tell_guesser(self._user, _Guesser.guess_files)
+        if self._unreported_count < min(self._miss_count // MISSES_PER_STEP, UNREPORTED_MAX):
+            self._unreported_count += 1
+        else:
+            self._unreported_count = 0
+            self._shared.tell_guesser(self._user, _Guesser.guess_files)
+        self._miss_count += 1
         return GuessedFiles([], _ignore)
 
     def guess(self, count_max: int, *, in_any_order: bool = False) -> list[str]:
@@ -129,6 +138,7 @@ class _OwnOrder(ReadOrder):
         return []
 
     def fetch_files(self, paths: list[str]) -> None:
+        self._miss_count = 0
         self._prefetcher.scheduler.catch_up()
         self._prefetcher.schedule(GuessedFiles([path for path in paths if path not in self._opened], _ignore))
 
