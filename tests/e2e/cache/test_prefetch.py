@@ -277,7 +277,8 @@ def test_files_that_are_read_whole_in_steps_soon_take_one_request(site: Site, in
     with contextlib.ExitStack() as stack:
         open_file: Callable[[str], Any] = stack.enter_context(site.client()).open
         if interface == "mount":
-            here = stack.enter_context(mounted.host(tmp_path, site.servers.client | REMOTE)).mount("ro", "/").here
+            host = stack.enter_context(mounted.host(tmp_path, site.servers.client | REMOTE))
+            here = host.mount("ro,processes=1", "/").here  # each process of a large host learns that by itself
             open_file = lambda path: mounted.open_as_advised(here / path[1:])  # noqa: E731
 
         def cost(path: str, ranges: list[tuple[int, int]]) -> generated.Counts:
