@@ -14,11 +14,13 @@ from pyalluxio.fuse.inodes.nodes import Nodes
 from tests.support.soak.errors import (
     BUCKET,
     ENDPOINT,
+    FULL_CORES,
     KILLED,
     LOCKS,
     MASTER,
     MOUNT,
     NETWORK,
+    RESTART,
     ROTATED_KEYS,
     SLOW,
     WORKER,
@@ -76,7 +78,9 @@ def test_a_power_cut_explains_no_quick_failure_of_a_later_write():
 def test_no_endpoint_new_key_or_other_mount_excuses_a_late_log():
     events = [Event("", host, (role,), 0.0) for host in ("g1", "c1") for role in (MOUNT, ENDPOINT)]
     assert [event.delays_log_of("g1") for event in events] == [True, False, False, False]
-    assert not Event(ROTATED_KEYS, "", (), 0.0).delays_log_of("g1")
+    assert not any(Event(name, "", (), 0.0).delays_log_of("g1") for name in (ROTATED_KEYS, FULL_CORES, RESTART))
+    cut_off = Event("", "c1", (NETWORK, LOCKS), 0.0)
+    assert [cut_off.delays_log_of(host) for host in ("g1", "c1")] == [False, True]
 
 
 @pytest.mark.parametrize(

@@ -11,7 +11,13 @@ from typing import NamedTuple
 MASTER, WORKER, BUCKET, MOUNT, ENDPOINT, NETWORK = "master", "worker", "bucket", "mount", "endpoint", "network"
 LOCKS = "locks"  # the host may hold one, and cannot give it back
 KILLED = "killed"  # the process had no time to abort its uploads
-ROTATED_KEYS = "rotated keys"  # the name of an event in which no part fails
+# The names of events during which the cluster works.
+ROTATED_KEYS, FULL_CORES, RESTART, NEW_MEMBER = (
+    "rotated keys",
+    "full cores",
+    "rolling restart",
+    "a host leaves and joins",
+)
 SLOW = "slow"  # bytes or requests get through, but fewer
 # For so long after an event, processes may still find their connections dead.
 AFTERMATH_S = 10.0
@@ -26,7 +32,7 @@ CACHED_S = 15.0
 READS, APPENDS = ("read", "reread", "names", "query"), ("log_line", "close_log")
 WITHOUT_WORKER = ("rename", "delete")
 # Writes without a condition, whose bytes can be sent again.
-STARTING_OVER = ("write_whole",)
+STARTING_OVER = ("write_whole", "copy")
 ONE_REQUEST = (*WITHOUT_WORKER, *STARTING_OVER)  # at the endpoint
 # One of these is many calls, of which several can meet an event.
 ROUNDS = ("churn", "end_churn", "delta")
@@ -116,8 +122,10 @@ class Event:
 
     def delays_log_of(self, host: str) -> bool:
         """Return whether the bytes of a host's log may take more than LOG_S meanwhile."""
-        is_harmless = self.name == ROTATED_KEYS or self.failing == (ENDPOINT,)
-        return not is_harmless and (self.failing != (MOUNT,) or host == self.host)
+        if self.name in (ROTATED_KEYS, FULL_CORES, RESTART, NEW_MEMBER) or self.failing == (ENDPOINT,):
+            return False
+        has_no_server = self.failing in ((MOUNT,), (NETWORK, LOCKS))  # the latter: a colleague's host is cut off
+        return host == self.host or not has_no_server
 
     def holds_up(self, step: Step) -> bool:
         """Return whether a step may have to wait until the fault is over."""

@@ -82,6 +82,13 @@ async def fill_disk(team: Team, rng: random.Random) -> None:
         filler.unlink()
 
 
+async def fill_cores(team: Team, rng: random.Random) -> None:
+    """Jobs that only compute take every core, at the priority of the servers. All hosts share those."""
+    async with _event(team, errors.FULL_CORES, ""):
+        spin = f"timeout {_duration_s(team, rng, DURATIONS_S[2:]):.0f} sh -c 'while :; do :; done'; true"
+        await asyncio.gather(*(team.type(rng.choice(HOSTS), spin) for _ in os.sched_getaffinity(0)))
+
+
 async def slow_down(team: Team, rng: random.Random) -> None:
     """The line of one host becomes slow in both directions, or that from the bucket."""
     place, switch = rng.choice((*USERS, rng.choice(MASTERS), BUCKET)), team.site.network.enter()
@@ -127,9 +134,9 @@ async def stop_bucket(team: Team, rng: random.Random, duration_s: float = 0.0) -
 
 async def restart_in_turn(team: Team, rng: random.Random) -> None:
     """A host's own user stops working for that, since `down` unmounts the folder."""
-    is_first = all(event.name != "rolling restart" for event in team.events)
+    is_first = all(event.name != errors.RESTART for event in team.events)
     hosts = [host for host in HOSTS if is_first or host not in LASTING]
-    async with _event(team, "rolling restart", "", stopped=_all_of(*hosts)):
+    async with _event(team, errors.RESTART, "", stopped=_all_of(*hosts)):
         for host in rng.sample(hosts, len(hosts)):
             async with team.breaks[host].rest():
                 await team.type(host, "alluxio down && alluxio up")
@@ -137,7 +144,7 @@ async def restart_in_turn(team: Team, rng: random.Random) -> None:
 
 async def leave_and_join(team: Team, rng: random.Random) -> None:
     host = rng.choice(MORTAL)
-    async with _event(team, "a host leaves and joins", host, stopped=_all_of(host)):
+    async with _event(team, errors.NEW_MEMBER, host, stopped=_all_of(host)):
         team.keep_logs(host)
         await team.type(host, f"alluxio leave && alluxio join {team.master_token} --master {CACHE}")
 
@@ -149,7 +156,7 @@ async def stay_calm(team: Team, rng: random.Random) -> None:
 
 
 FAULTS = (kill, kill, kill, pause, pause, cut_power, cut_network, cut_network, fill_disk, stop_bucket)
-FAULTS += (restart_in_turn, leave_and_join, slow_down, throttle, rotate_keys, move_host, stay_calm)
+FAULTS += (restart_in_turn, leave_and_join, slow_down, throttle, rotate_keys, move_host, fill_cores, stay_calm)
 # What a short run has time for. The outage lasts until calls give up, and the worker's pause until writes move.
 MOST_IMPORTANT = (
     partial(pause, role=MASTER, duration_s=8),

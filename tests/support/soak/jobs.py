@@ -29,6 +29,7 @@ FOLDERS, SAMPLES, SAMPLE_BYTES_MAX, SHARDS, SHARD_BYTES = 5, 300, 150_000, 3, 14
 TABLES, COLUMNS, ROWS = 4, "abcdefgh", 100_000
 CHECKPOINT_BYTES = (30_000, 700_000, 6_000_000, 18_000_000)
 COMMITS_OF_A_WRITER = 8
+SET_FILES = 4
 COUNTER, LOG = "counter/number", "logs/job.log"
 # Read so often that they stay cached: one that a worker owns, and one with an inode.
 HOT = {"model/config": 20_000, "model/weights": 5_000_000}
@@ -55,7 +56,8 @@ def fill(s3: S3Server, rng: random.Random) -> dict[str, set[str | None]]:
         table = pyarrow.table({name: np.frombuffer(_column(number, name), "int64") for name in COLUMNS})
         pyarrow.parquet.write_table(table, file := io.BytesIO(), row_group_size=ROWS // 2, use_dictionary=False)
         put(f"events/{number}.parquet", file.getvalue())
-    for folder in ("logs", "churn", "inbox", *(f"checkpoints/{host}" for host in USERS)):
+    sets = (f"sets/{host}-{door}" for host in USERS for door in DOORS)
+    for folder in ("logs", "churn", "inbox", *(f"checkpoints/{host}" for host in USERS), *sets):
         put(f"{folder}/README", b"")
     put(COUNTER, b"0")
     return contents
@@ -79,6 +81,19 @@ async def compare(team: Team, host: str, door: str, key: str, step: str = "read"
     with suppress(StepFailed):
         found = await team.step(host, step, door, key)
         team.check(found in team.contents[key], f"{host} read {found} of {key} by {door}, not {team.contents[key]}")
+
+
+async def change(team: Team, rng: random.Random, host: str, results: dict[str, str | None], *step: object) -> None:
+    """Take a step that gives keys these contents. The bucket and the other user must see that at once."""
+    for key, result in results.items():
+        team.contents.setdefault(key, {None}).add(result)
+    await team.step(host, *step)
+    for key, result in results.items():
+        team.contents[key] = {result}
+        stored = await asyncio.to_thread(team.stored, key)
+        found = None if stored is None else digest(stored)
+        team.check(found == result, f"after {step} on {host}, the bucket has {found} at {key}, not {result}")
+        await compare(team, COLLEAGUE if host == OWNER else OWNER, rng.choice(DOORS), key)
 
 
 async def epochs(team: Team, rng: random.Random) -> None:
@@ -123,24 +138,13 @@ async def query(team: Team, rng: random.Random) -> None:
 
 
 async def checkpoints(team: Team, rng: random.Random) -> None:
-    """Each user saves files, replaces `latest`, and deletes old ones. Bucket and other user see that at once."""
-
-    async def change(host: str, results: dict[str, str | None], *step: object) -> None:
-        for key, result in results.items():
-            team.contents.setdefault(key, {None}).add(result)
-        await team.step(host, *step)
-        for key, result in results.items():
-            team.contents[key] = {result}
-            stored = await asyncio.to_thread(team.stored, key)
-            found = None if stored is None else digest(stored)
-            team.check(found == result, f"after {step} on {host}, the bucket has {found} at {key}, not {result}")
-            await compare(team, COLLEAGUE if host == OWNER else OWNER, rng.choice(DOORS), key)
+    """Each user saves files, replaces `latest`, and deletes old ones."""
 
     async def write(host: str, door: str, key: str) -> str:
         seed, length = str(rng.random()), rng.choice(CHECKPOINT_BYTES) + rng.randrange(1000)
         written = digest(content(seed, length))
         is_whole = rng.random() < 0.5 if door == "python" else door == "endpoint" and length <= PUT_KEPT_BYTES
-        await change(host, {key: written}, "write_whole" if is_whole else "write", door, key, seed, length)
+        await change(team, rng, host, {key: written}, "write_whole" if is_whole else "write", door, key, seed, length)
         return written
 
     async def save(host: str) -> None:
@@ -152,15 +156,57 @@ async def checkpoints(team: Team, rng: random.Random) -> None:
             try:
                 written = await write(host, door, first)
                 if first != key:
-                    await change(host, {first: None, key: written}, "rename", door, first, key)
+                    await change(team, rng, host, {first: None, key: written}, "rename", door, first, key)
                 await write(host, rng.choice(DOORS), f"{folder}/latest")
                 while len(kept) > 4:
-                    await change(host, {kept[0]: None}, "delete", rng.choice(DOORS), kept[0])
+                    await change(team, rng, host, {kept[0]: None}, "delete", rng.choice(DOORS), kept[0])
                     del team.contents[kept.pop(0)]
             except StepFailed:
                 await team.repeat(host, "abort_uploads", "endpoint", folder)
 
     await together(*map(save, USERS))
+
+
+async def data_sets(team: Team, rng: random.Random) -> None:
+    """Small files are written, renamed and deleted, by one user and interface after another. The other lists them."""
+    places = [(host, door) for door in DOORS for host in USERS]
+
+    async def write(host: str, door: str, key: str) -> None:
+        seed, length = str(rng.random()), rng.randrange(1, SAMPLE_BYTES_MAX)
+        step = "write_whole" if door in ("python", "endpoint") else "write"
+        await change(team, rng, host, {key: digest(content(seed, length))}, step, door, key, seed, length)
+
+    async def rename(host: str, door: str, key: str) -> None:
+        moved = {f"{key}.done": next(iter(team.contents[key]))}
+        if door == "endpoint":
+            await change(team, rng, host, moved, "copy", door, key, *moved)
+            await change(team, rng, host, {key: None}, "delete", door, key)
+        else:
+            await change(team, rng, host, {key: None, **moved}, "rename", door, key, *moved)
+
+    async def delete(host: str, door: str, key: str) -> None:
+        await change(team, rng, host, {f"{key}.done": None}, "delete", door, f"{key}.done")
+
+    async def compare_names(host: str, folder: str) -> None:
+        names = await team.step(host, "names", rng.choice(DOORS), folder)
+        inside = {key.rpartition("/")[2]: each for key, each in team.contents.items() if key.startswith(f"{folder}/")}
+        certain = {name for name, each in inside.items() if None not in each}
+        possible = {name for name, each in inside.items() if each != {None}}
+        team.check(certain <= {*names} <= possible, f"{host} listed {names} in {folder}, not {certain}")
+
+    async for turn in _turns(team, rng, 1.0):
+        host, door = places[turn % len(places)]
+        folder = f"sets/{host}-{door}"
+        keys = [f"{folder}/{number}" for number in range(SET_FILES)]
+        with suppress(StepFailed):
+            for key in (f"{key}.done" for key in keys):
+                if team.contents.get(key, {None}) != {None}:  # a failed turn has left it
+                    await change(team, rng, host, {key: None}, "delete", door, key)
+            for stage in (write, rename, delete):
+                for key in keys:
+                    await stage(host, door, key)
+                    await pace(team.added_pause_s)
+                await compare_names(COLLEAGUE if host == OWNER else OWNER, folder)
 
 
 async def logs(team: Team, rng: random.Random) -> None:
@@ -341,4 +387,4 @@ async def haste(team: Team, rng: random.Random) -> None:
     await together(*(work(host, door) for host in USERS for door in DOORS))
 
 
-JOBS = (epochs, rereads, query, checkpoints, logs, open_logs, counter, delta, outsider, churn)
+JOBS = (epochs, rereads, query, checkpoints, data_sets, logs, open_logs, counter, delta, outsider, churn)

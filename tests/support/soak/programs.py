@@ -139,6 +139,9 @@ class Programs:
         else:
             (self.fs.rename if door == "python" else self.spec.mv)(f"/lake/{key}", f"/lake/{new_key}")
 
+    def copy(self, door, key, new_key):
+        self.s3.copy_object(Bucket="lake", Key=new_key, CopySource=f"lake/{key}")
+
     def delete(self, door, key):
         try:
             if door == "endpoint":
