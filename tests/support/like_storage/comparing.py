@@ -55,6 +55,8 @@ def _mean_the_same(situation: Situation, found: Failure, expected: Failure) -> b
         return True  # the request has two faults, and S3 does not say which one it reports
     if situation.is_same_api:
         return found.name == expected.name
+    if (found.name, expected.name) == ("ObjectExistsAsDirectory", "EEXIST"):  # O_EXCL does not say what has the name
+        return True
     return (found.name in _NO_FILE) == (expected.name in _NO_FILE) and found.name not in _WITHOUT_REASON
 
 
