@@ -479,8 +479,8 @@ def _wanted(options: Any) -> Wanted:
 
 
 def _is_for_tags(options: Any) -> bool:
-    """Return whether a caller only reads an object's tags. One that changes the file also needs its attributes."""
-    return bool(options.withObjectTags and not options.needsObjectAttributes)
+    """Return whether a caller only reads an object's tags, and neither changes nor copies the file."""
+    return bool(options.withObjectTags and not (options.needsObjectAttributes or options.willRead))
 
 
 def _shows_version(options: Any) -> bool:
