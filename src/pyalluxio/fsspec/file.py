@@ -16,7 +16,6 @@ from pyalluxio.client.read.file_reader import AsyncFileReader, FileReplaced, has
 from pyalluxio.client.write.discard_on_error import DiscardOnError, OnClose
 from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.client.write.unclosed import Unclosed
-from pyalluxio.client.write.whole_file import write_whole
 from pyalluxio.errors import InvalidArgument, OutOfRange
 from pyalluxio.fsspec import late_writer, reads
 from pyalluxio.fsspec.details import Details, details_of
@@ -243,19 +242,12 @@ class AlluxioFile(AbstractBufferedFile):  # type: ignore[misc]
             self.fs.run(writer.write, data)
         elif self.offset:
             self.fs.run(_finish, writer, data)
-        elif isinstance(writer, LateWriter):
-            self.fs.run(writer.write_all, data)
         else:
-            # All of the file is still here, so it can be written again if a worker fails.
-            self.fs.run(self._write_whole, writer, data)
+            self.fs.run(self._write_all, writer, data)
         return True
 
-    async def _write_whole(self, writer: AsyncFileWriter, data: memoryview) -> None:
-        async def fill(file: AsyncFileWriter) -> None:
-            file.expect(len(data))
-            await file.write(data)
-
-        await write_whole(await self.fs.client(), writer, fill, **self._options)
+    async def _write_all(self, writer: AsyncFileWriter | LateWriter, data: memoryview) -> None:
+        await late_writer.write_all(await self.fs.client(), writer, data, self._options)
 
     def commit(self) -> None:
         """Complete a file whose transaction ends well."""

@@ -59,7 +59,7 @@ from pyalluxio.errors import (
     NotFound,
     PermissionDenied,
 )
-from pyalluxio.fsspec import reads
+from pyalluxio.fsspec import late_writer, reads
 from pyalluxio.fsspec.async_file import AsyncAlluxioFile, AsyncAppendingFile
 from pyalluxio.fsspec.clients import Clients
 from pyalluxio.fsspec.compressed_writer import compressed
@@ -444,7 +444,11 @@ class AlluxioFileSystem(WholeCopies):
     rmdir = sync_wrapper(_rmdir)
 
     async def _rm_file(self, path: str, **_: Any) -> None:
+        await self._create_open_files()
         await self._delete(self._strip_protocol(path), recursive=False)
+
+    async def _create_open_files(self) -> None:
+        await late_writer.create_all(await self.client())
 
     async def _delete(self, path: str, *, recursive: bool, part_of: str | None = None) -> None:
         try:
@@ -463,6 +467,7 @@ class AlluxioFileSystem(WholeCopies):
         await self._checked(self._rm_shown(path, recursive, batch_size, maxdepth), path, None, False, None)
 
     async def _rm_shown(self, path: Any, recursive: bool, batch_size: int | None, maxdepth: int | None) -> None:
+        await self._create_open_files()
         is_whole = recursive and maxdepth is None
         found = await (self._named(path) if maxdepth is None else self._expand_path(path, recursive, maxdepth))
         # A pattern, or the list that `find` returns, leads through symbolic links unnoticed.
@@ -490,6 +495,7 @@ class AlluxioFileSystem(WholeCopies):
         await self._checked(self._mv_shown(path1, path2), path1, path2, False, None)
 
     async def _mv_shown(self, path1: Any, path2: Any) -> None:
+        await self._create_open_files()
         if isinstance(path1, list) and isinstance(path2, list):
             pairs = list(zip(self._strip_protocol(path1), self._strip_protocol(path2), strict=True))
         else:

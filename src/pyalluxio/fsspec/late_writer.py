@@ -1,24 +1,32 @@
-"""A file that is opened without a call to the master, so that the worker of its path can store it if it stays small.
+"""A file whose creation waits for a moment, so that the worker of its path can store it if it is small and closed soon.
 
-Only a folder that has just taken a file of this client allows that. So `open` still reports a missing permission.
+Rule 1: only a folder that has just taken a file of this client allows that. So a wrong path fails at `open`.
+Rule 2: the file is created by its first full block, after WAIT_S, or before its file system deletes or moves anything.
+        From then on it is a file like any other, which a deletion, a rename or an unmount ends.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import contextmanager
+import asyncio
 from enum import Enum
 from typing import TYPE_CHECKING, Any
+from weakref import WeakKeyDictionary
 
 from pyalluxio.client.write.file_writer import AsyncFileWriter, warn_of_discard
+from pyalluxio.client.write.whole_file import write_whole
 from pyalluxio.client.write.write_order import Change
+from pyalluxio.concurrency.shielding import quiet_task, shield
 from pyalluxio.errors import InvalidArgument
 from pyalluxio.schemes import is_bucket
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_system import AsyncFileSystem
 
+WAIT_S = 0.25
 _PLAIN_OPTIONS = frozenset({"overwrite", "recursive", "write_type"})
+
+# By client, the writers whose file does not exist yet.
+_uncreated: WeakKeyDictionary[AsyncFileSystem, set[LateWriter]] = WeakKeyDictionary()
 
 
 async def open_file(fs: AsyncFileSystem, path: str, options: dict[str, Any]) -> AsyncFileWriter | LateWriter:
@@ -33,19 +41,40 @@ async def open_file(fs: AsyncFileSystem, path: str, options: dict[str, Any]) -> 
     return writer
 
 
+async def create_all(fs: AsyncFileSystem) -> None:
+    """Create the waiting files of a client. Their own writers report any error."""
+    if writers := _uncreated.get(fs):
+        await asyncio.wait([writer.creation() for writer in list(writers)])
+
+
+async def write_all(
+    fs: AsyncFileSystem, writer: AsyncFileWriter | LateWriter, data: memoryview, options: dict[str, Any]
+) -> None:
+    """Store a file that has got no bytes yet. All of it is at hand, so it is written again if a worker fails."""
+
+    async def fill(file: AsyncFileWriter) -> None:
+        file.expect(len(data))
+        await file.write(data)
+
+    if isinstance(writer, LateWriter) and writer.is_waiting:
+        await writer.store(data)
+    else:
+        await write_whole(fs, await writer.created() if isinstance(writer, LateWriter) else writer, fill, **options)
+
+
 class State(Enum):
-    """Of a late writer."""
+    """Of a late writer; the values are the words of its error message."""
 
     WAITING = "waiting"
-    CREATED = "created"
+    CREATED = "created"  # or about to be
     STORED = "closed"
-    DROPPED = "cancelled"  # also by an error, after which a part of the file would be missing
+    CANCELLED = "cancelled"
 
 
 class LateWriter:
-    """It creates its file with the first `write`. A caller that has all bytes at once calls `write_all` instead."""
+    """It has the methods of a writer that an open file needs. Call them on the client's event loop."""
 
-    _created: AsyncFileWriter
+    _creation: asyncio.Future[AsyncFileWriter]
 
     def __init__(self, fs: AsyncFileSystem, path: str, options: dict[str, Any]) -> None:
         self.change = Change(fs.context, path)
@@ -53,44 +82,69 @@ class LateWriter:
         self._path = path
         self._options = options
         self._state = State.WAITING
+        self._timer = asyncio.get_running_loop().call_later(WAIT_S, self.creation)
+        self._uncreated = _uncreated.setdefault(fs, set())
+        self._uncreated.add(self)
 
-    async def write_all(self, data: memoryview) -> None:
-        """Store the file with this content."""
-        with self._leaving_for(State.STORED):
+    @property
+    def is_waiting(self) -> bool:
+        return self._state is State.WAITING
+
+    def creation(self) -> asyncio.Future[AsyncFileWriter]:
+        """Begin to create the file, unless that has begun. Raises InvalidArgument: the file has ended."""
+        if self.is_waiting:
+            self._state = State.CREATED
+            self._timer.cancel()
+            self._creation = quiet_task(self._create())
+        if self._state is not State.CREATED:
+            raise InvalidArgument(f"{self._path} cannot be written: it is {self._state.value}.")
+        return self._creation
+
+    async def created(self) -> AsyncFileWriter:
+        """Return the writer of the created file. Raises the error of its creation, also in later calls."""
+        return await shield(self.creation())
+
+    async def store(self, data: memoryview) -> None:
+        """Store a waiting file with this content."""
+        self._end(State.STORED)
+        with self.change.continued():
             await self._fs.write_bytes(self._path, data, **self._options)
 
     async def write(self, data: memoryview) -> None:
-        if self._state is not State.CREATED:
-            with self._leaving_for(State.CREATED):
-                self._created = await self._fs.create_file(self._path, **self._options)
-        await self._created.write(data)
+        await (await self.created()).write(data)
 
     async def close(self) -> None:
-        if self._state is State.CREATED:
-            await self._created.close()
-        elif self._state is State.WAITING:
-            await self.write_all(memoryview(b""))
+        if self._state in (State.WAITING, State.CREATED):
+            await (await self.created()).close()
 
     async def cancel(self) -> None:
-        if self._state is State.CREATED:
-            await self._created.cancel()
-        elif self._state is State.WAITING:
-            self._state = State.DROPPED
+        if self.is_waiting:
+            self._end(State.CANCELLED)
+        elif (writer := await self._existing()) is not None:
+            await writer.cancel()
 
     async def abandon(self) -> None:
         """Discard a file that the program did not close."""
-        if self._state is State.CREATED:
-            await self._created.abandon()
-        elif self._state is State.WAITING:
-            self._state = State.DROPPED
+        if self.is_waiting:
+            self._end(State.CANCELLED)
             warn_of_discard(self._path)
+        elif (writer := await self._existing()) is not None:
+            await writer.abandon()
 
-    @contextmanager
-    def _leaving_for(self, state: State) -> Iterator[None]:
-        """Surround the one call that ends the waiting."""
-        if self._state is not State.WAITING:
-            raise InvalidArgument(f"{self._path} cannot be written: it is {self._state.value}.")
-        self._state = State.DROPPED
-        with self.change.continued():
-            yield
+    async def _create(self) -> AsyncFileWriter:
+        try:
+            with self.change.continued():
+                return await self._fs.create_file(self._path, **self._options)
+        finally:
+            self._uncreated.discard(self)
+
+    async def _existing(self) -> AsyncFileWriter | None:
+        if self._state is not State.CREATED:
+            return None
+        await asyncio.wait([self._creation])
+        return None if self._creation.cancelled() or self._creation.exception() else self._creation.result()
+
+    def _end(self, state: State) -> None:
         self._state = state
+        self._timer.cancel()
+        self._uncreated.discard(self)

@@ -457,6 +457,7 @@ class CachedS3FileSystem(WholeCopies):
     async def _delete(self, path: str, *, recursive: bool) -> None:
         """As in a bucket, a missing key is not an error, and a folder that has keys stays unless `recursive`."""
         client = await self._cluster.client()
+        await self._cluster._create_open_files()
         try:
             status = await shown_file(client, path) or await client.get_status(path)
             if recursive or not (status.is_directory and await self._has_keys(path)):

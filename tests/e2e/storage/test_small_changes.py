@@ -15,6 +15,7 @@ from botocore.exceptions import ClientError
 
 from pyalluxio.client import FileSystem
 from pyalluxio.errors import AlreadyExists, NotFound, OtherVersionKept, PermissionDenied
+from pyalluxio.fsspec import late_writer
 from tests.support.e2e import cluster, proxy
 from tests.support.e2e.bucket_front import Front
 from tests.support.e2e.worker_processes import calls, metric
@@ -144,8 +145,9 @@ def test_an_uploaded_folder_gets_no_inodes_for_its_small_files(bucket, tmp_path)
     assert [bucket.content(f"new/{key}") for key in KEYS] == [key.encode() for key in KEYS]
 
 
-def test_opened_files_get_no_inodes_once_their_folder_has_taken_one(bucket):
+def test_opened_files_get_no_inodes_once_their_folder_has_taken_one(bucket, monkeypatch):
     """That is how pandas, PyArrow and pickle write. Only the first `open` has to report a missing permission."""
+    monkeypatch.setattr(late_writer, "WAIT_S", 60)
     files = fsspec.filesystem("alluxio", properties=bucket.servers.client | NO_PREFETCH)
     before = bucket.calls_with_inode()
     for key in KEYS:
@@ -171,6 +173,29 @@ def test_opened_files_get_no_inodes_once_their_folder_has_taken_one(bucket):
     earlier.close()
     del later  # an unclosed file is stored, unless a change that began after it is done
     assert bucket.content(KEYS[5]) == b"later"
+
+
+@pytest.mark.parametrize("how", ["rm", "rm_file", "rm -r", "mv", "unmount"])
+def test_an_open_file_does_not_undo_what_has_happened_to_its_path(bucket, monkeypatch, how):
+    """Created only at its close, it brought a deleted folder back, or went to the storage below the mount point."""
+    if how != "unmount":  # the time does not matter for the file system's own changes
+        monkeypatch.setattr(late_writer, "WAIT_S", 60)
+    files = fsspec.filesystem("alluxio", properties=bucket.servers.client | NO_PREFETCH)
+    files.open(bucket.path("set/first"), "wb").close()
+    file = files.open(path := bucket.path("set/late"), "wb")
+    file.write(b"data")
+    if how == "unmount":
+        wait_until(lambda: bucket.fs.exists(path))
+        bucket.fs.unmount(f"/{bucket.name}")
+    elif how == "mv":
+        files.mv(bucket.path("set"), bucket.path("moved"), recursive=True)
+    elif how == "rm -r":
+        files.rm(bucket.path("set"), recursive=True)
+    else:
+        getattr(files, how)(path)
+    with pytest.raises(NotFound):
+        file.close()
+    assert ("set/late" in bucket.stored(), bucket.fs.exists(path)) == (False, False)
 
 
 def test_a_rename_at_the_endpoint_takes_no_inode(bucket):
@@ -201,6 +226,7 @@ def test_a_rename_at_the_endpoint_takes_no_inode(bucket):
     bucket.write("endpoint", "set/replaced.part", b"ours")
     bucket.service.put(bucket.name, "set/replaced.part", b"theirs")
     bucket.s3.copy_object(Bucket=bucket.name, Key="set/replaced", CopySource=f"{bucket.name}/set/replaced.part")
+    bucket.delete("endpoint", "set/replaced.part")  # the copy has read that version
     assert bucket.content("set/replaced") == b"theirs"
 
 
