@@ -63,6 +63,14 @@ def test_programs_that_few_seeds_have(cache: site.Site) -> None:
     create = append._replace(call="create", number=1)
     odd = "back\\slash"
     stat_of_odd, rewritten_odd = Step("endpoint", "stat", odd), Step(OTHER, "write", odd, size=9, number=1)
+    ended_folder = [
+        *(Step(OTHER, "write", name, size=9) for name in ("f/a", "b")),
+        Step("endpoint", "stat", "f/a", number=1),
+        Step("endpoint", "begin", "f/a", size=9, number=2, options=("wrong_owner",)),
+        Step(OTHER, "delete", "f/a", number=3),
+        Step("cache_s3", "list", "", number=3),
+        Step("endpoint", "complete", "f/a", size=9, number=2),
+    ]
     two_names = [
         Step(OTHER, "write", "a", size=9),
         Step(OTHER, "link", "a", "b", number=1),
@@ -87,6 +95,9 @@ def test_programs_that_few_seeds_have(cache: site.Site) -> None:
         Program("folder", [Step(OTHER, "write", odd, size=9), stat_of_odd, rewritten_odd, stat_of_odd]),
         Program("folder", [*linked, Step("mount", "rename", "link", "a", number=2)]),
         Program("bucket", [written, Step("cache_s3", "rename", "a", "b", number=1, event="replaced")]),
+        Program(
+            "bucket", [*ended_folder, Step(OTHER, "write", "b", number=4), Step("endpoint", "stat", "b", number=5)]
+        ),
         Program("folder", [*two_names, Step("endpoint", "write", "a", size=5, number=4, options=("if_match",))]),
     ]
     assert [str(each) for result in running.run_all(cache, programs) for each in result.findings] == []

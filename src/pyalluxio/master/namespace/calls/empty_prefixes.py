@@ -5,7 +5,8 @@ does not know which directories have one, since other programs write markers, to
 directory that has become empty here. A directory at the top is a bucket of the endpoint, and stays.
 
 A directory also counts as stored once a file in it is being written through. If that write is given up, the directory
-gets a marker, or the next sync would take it for deleted.
+gets a marker, or the next sync would take it for deleted. One that was found in the bucket gets none: if it has no
+keys left, another program has ended it.
 """
 
 from __future__ import annotations
@@ -25,6 +26,7 @@ from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.ops import checks
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.delete import DeleteRequest, remove_inode
+from pyalluxio.master.state import loaded
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import inode_at
 from pyalluxio.ufs.limits import storage_timeout
@@ -108,7 +110,8 @@ def keep_after_failed_write(master: FileSystemMaster, path: str) -> None:
     with master.view() as context:
         inode = _empty(master, context, directory)
         ufs_path, mount = context.mounts.resolve(path)
-    if inode is None or key_folders.is_implied(inode.xattr) or key_folders.is_upload(inode.xattr):
+        was_found = inode is not None and loaded.stable_id(context.tx, inode.id)
+    if inode is None or was_found or key_folders.is_implied(inode.xattr) or key_folders.is_upload(inode.xattr):
         return
 
     async def keep() -> None:
