@@ -242,7 +242,7 @@ def up(
         was_running = bool(cache.running())
         start = partial(_start, cache, invocation, new=storage, checks=for_checks, worker_count=fit.worker_count)
         if workers is not None and cache.cluster is not None and len(cache.cluster.workers) != fit.worker_count:
-            start({})
+            start({} if sizes.QUOTA in cache.properties else wanted)  # after a failed first start it has no settings
             _change_workers(cache, fit.worker_count)
         are_keys_proven = start(wanted)
         cache_settings.record(cache, update)
