@@ -260,7 +260,8 @@ def _address(conf: Configuration, rpc_port: int, web_port: int) -> Any:
         value = conf.text_or_none(f"alluxio.locality.{name}") or (host if name == "node" else None)
         tiers.append(common_pb2.LocalityTier(tierName=name, value=value))
     if conf.boolean(worker_groups.ENABLED):
-        tiers.append(common_pb2.LocalityTier(tierName=worker_groups.TIER, value=host))
+        node = conf.text_or_none("alluxio.locality.node") or host  # in containers, each worker has a host name
+        tiers.append(common_pb2.LocalityTier(tierName=worker_groups.TIER, value=node))
     return common_pb2.WorkerNetAddress(
         host=host,
         containerHost=conf.text_or_none("alluxio.worker.container.hostname") or "",
