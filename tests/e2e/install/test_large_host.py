@@ -32,7 +32,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.timeout(900), large_host.needs_no_lim
 
 GB = 1 << 30
 SAMPLES = {f"samples/{number}.bin": bytes([number]) * 2000 for number in range(100)}
-# Each worker is one process, as with 64 cores.
+# With one process for each worker, which starts sooner.
 SMALL = ["--cache-size", "2GB", "-Dalluxio.worker.serving.processes=2"]
 
 
@@ -120,7 +120,9 @@ def test_a_large_host_runs_several_workers_as_one_cache(user: User, service: Odd
 def test_a_crowd_shares_one_fetch_and_a_crashed_worker_returns(
     user: User, s3: S3Server, service: OddService, bucket: str
 ) -> None:
-    user.up(f"s3://{bucket}", *SMALL)
+    user.up(f"s3://{bucket}", "--cache-size", "2GB")
+    worker = psutil.Process(user.pids()["worker"])
+    wait_until(lambda: len(worker.children()) == 3, 60, "the serving processes of a worker")
     fetches_of_an_epoch(user, service, bucket)
     s3.put(bucket, "crowd.bin", bytes(200_000))
     with ThreadPoolExecutor(16) as crowd:

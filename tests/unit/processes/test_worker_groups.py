@@ -16,6 +16,7 @@ from pyalluxio.processes.local.worker_shares import PROCESSES, UPLOAD_MEMORY
 from pyalluxio.processes.up import fitting, sizes
 from pyalluxio.processes.up.host_cache import HostCache
 from pyalluxio.processes.up.sizes import GB, MB, QUOTA
+from pyalluxio.processes.worker.worker import _address
 from pyalluxio.worker.disk.tier_config import tier_directories
 from pyalluxio.worker.masters.spare_replicas import _candidates
 
@@ -39,9 +40,9 @@ def cache_with(folder: Path, count: int, properties: dict[str, str]) -> HostCach
         (15, 512, None, 1, 7),
         (16, 31, None, 1, 7),
         (16, 32, None, 2, 4),
-        (32, 256, None, 8, 2),
-        (64, 512, None, 16, 1),
-        (200, 2048, None, 16, 1),
+        (32, 256, None, 8, 4),
+        (64, 512, None, 16, 4),
+        (200, 2048, None, 16, 4),
         (200, 8, None, 1, 4),
         (64, 512, 3, 3, 5),
     ],
@@ -83,7 +84,7 @@ def test_a_folder_keeps_its_workers_until_an_option_changes_them(
     assert [fitting.fit(cache, size, None, {}).worker_count for size in (None, 200 * GB)] == [1, 1]
     changed = fitting.fit(cache, None, "auto", {})
     assert (changed.worker_count, changed.properties[UPLOAD_MEMORY]) == (16, str(8 * GB))
-    assert QUOTA not in changed.properties
+    assert changed.properties[PROCESSES] == "64" and QUOTA not in changed.properties
     assert (
         UPLOAD_MEMORY not in fitting.fit(cache_with(tmp_path, 1, kept | {UPLOAD_MEMORY: "1GB"}), None, 4, {}).properties
     )
@@ -110,6 +111,16 @@ def test_the_directories_of_a_user_are_divided(tmp_path: Path) -> None:
         [(tmp_path / "worker1/tier", 1), (Path("/a"), 2), (Path("/b"), 4)],
         [(tmp_path / "worker2/tier", 1), (Path("/a/worker2"), 2), (Path("/b/worker2"), 4)],
     ]
+
+
+def test_the_pods_of_a_node_are_one_group() -> None:
+    """Each has a host name of its own, but they fail together."""
+
+    def group_of(pod: str, is_enabled: str) -> str:
+        own = {"alluxio.worker.hostname": pod, "alluxio.locality.node": "10.0.0.7", worker_groups.ENABLED: is_enabled}
+        return worker_groups.group_in(_address(conf.Configuration().with_overrides(own), 29999, 30000))
+
+    assert [group_of("a", "true"), group_of("b", "true"), group_of("c", "false")] == ["10.0.0.7", "10.0.0.7", ""]
 
 
 def worker(host: str, port: int, *, is_grouped: bool = True) -> WorkerInfo:

@@ -19,7 +19,8 @@ PROXY_PROCESSES = "alluxio.proxy.processes"
 UPLOADS_BYTES_MIN, UPLOADS_BYTES_MAX = 64 * MB, 512 * MB  # the latter for each worker
 # A worker's first reads fill one core, so a large host runs several workers.
 LARGE_HOST_CPUS_MIN, CPUS_FOR_A_WORKER = 16, 4
-MEMORY_FOR_A_WORKER_BYTES = 16 * GB  # of which its full buffers take a twelfth
+MEMORY_FOR_A_WORKER_BYTES = 16 * GB  # of which its full buffers take a sixth
+MEMORY_FOR_A_PROCESS_BYTES = MEMORY_FOR_A_WORKER_BYTES // CPUS_FOR_A_WORKER
 # A hash fills workers unevenly, and the more so the fewer blocks they hold.
 CACHE_FOR_A_WORKER_BYTES = GB
 # Each process of a job pays for each worker of the cluster. Beyond this number, a host joins with one.
@@ -86,10 +87,14 @@ def require_room_for(count: int, directory_bytes: int) -> None:
 def properties(room: Room, workers: int = 1) -> dict[str, str]:
     """Return the properties that bound the servers' own memory, for all workers of the host together."""
     affordable = affordable_processes(room.cpus, room.memory_bytes)
+    processes = worker_processes(affordable, room.memory_bytes)
+    if workers > 1:  # one upload, or one block, stays with one worker, and still needs several cores
+        fitting = min(room.cpus, room.memory_bytes // MEMORY_FOR_A_PROCESS_BYTES)
+        processes = max(processes, min(workers * CPUS_FOR_A_WORKER, fitting))
     uploads_bytes = max(UPLOADS_BYTES_MIN, min(room.memory_bytes // 16, workers * UPLOADS_BYTES_MAX))
     return {
         "alluxio.worker.tieredstore.level0.alias": "MEM" if room.is_in_memory else "SSD",
-        PROCESSES: str(worker_processes(affordable, room.memory_bytes)),
+        PROCESSES: str(processes),
         UPLOAD_MEMORY: str(uploads_bytes),
     }
 
