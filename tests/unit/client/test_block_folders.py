@@ -61,6 +61,24 @@ async def test_only_the_first_block_costs_a_call_to_its_worker(tmp_path: Path) -
         await until(lambda: worker.used | set(worker.opened) == blocks, 30)
 
 
+async def test_reports_pause_with_the_number_of_workers(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """With a call each second from each process to each of 16 workers, most hits of a job would pay for one."""
+    assert [block_folders.report_pause_s(count) for count in (0, 1, 2, 8, 16, 64)] == [1, 1, 1, 4, 8, 8]
+    counts: list[int] = []
+    monkeypatch.setattr(block_folders, "REPORT_AFTER_S", 0.0)
+    monkeypatch.setattr(block_folders, "report_pause_s", lambda count: counts.append(count) or 3600.0 * count)
+    async with cached_files(tmp_path) as cluster:
+        worker, (last_id,) = cluster.workers[0], cluster.names.files[NAMES[-1]].blockIds
+        await cluster.fs.read_bytes(NAMES[0])
+        await cluster.fs.read_bytes(NAMES[1])
+        await until(lambda: 1 in counts, 30)
+        for path in (NAMES[-1], *NAMES[2:-1]):
+            await cluster.fs.read_bytes(path)
+        assert last_id not in worker.used
+        await cluster.fs.close()
+        assert last_id in worker.used
+
+
 async def test_a_listed_file_that_another_process_deleted_or_replaced(tmp_path: Path) -> None:
     """A file that is being read stays whole, and the next open sees the change."""
     async with cached_files(tmp_path) as cluster:

@@ -8,7 +8,8 @@ ones: it hears of them a second later, of many at once. And it cannot lock such 
 can still read the file, but the space is not free before the file is closed. So only a few bytes may be open in this
 way, and further blocks are opened by asking.
 
-The same report says how many bytes were read of each block file, however it was opened, for the worker's hits.
+The same report says how many bytes were read of each block file, however it was opened, for the worker's hits. A report
+costs more than a hit, so a process that reads from the many workers of a large host reports less often.
 
 In secure mode the folder is closed to clients, and the worker names its socket for descriptors instead
 (`wire/links/descriptor_socket.py`). Opening a further block is one exchange on that socket, which the worker counts
@@ -42,9 +43,15 @@ if TYPE_CHECKING:
 KNOWN_FOR_S = 60.0
 FOLDERS_MAX = 16  # of one worker
 OPEN_BYTES_MAX = 64 << 20
-REPORT_AFTER_S = 1.0
+REPORT_AFTER_S, REPORT_AFTER_S_MAX = 1.0, 8.0
+REPORTS_PER_S = 2
 REPORT_TIMEOUT_S = 2.0
 UNREPORTED_MAX = 20_000
+
+
+def report_pause_s(worker_count: int) -> float:
+    """Return how long a process waits after it has reported to so many workers."""
+    return min(max(REPORT_AFTER_S, worker_count / REPORTS_PER_S), REPORT_AFTER_S_MAX)
 
 
 class BlockFolders:
@@ -65,6 +72,7 @@ class BlockFolders:
         self._readers: dict[LocalBlockReader, WorkerAddress] = {}  # the open files of these
         self._read_bytes: defaultdict[WorkerAddress, Counter[int]] = defaultdict(Counter)  # not reported yet, by block
         self._open_bytes = 0
+        self._paused_until_s = 0.0  # of reports
         self._reporting = BackgroundTasks()
 
     async def open_locked(
@@ -196,14 +204,15 @@ class BlockFolders:
 
     async def _report_later(self) -> None:
         while True:
-            await asyncio.sleep(REPORT_AFTER_S)
-            await self._report()
+            await asyncio.sleep(max(REPORT_AFTER_S, self._paused_until_s - self._clock()))
+            self._paused_until_s = self._clock() + report_pause_s(await self._report())
             with self._lock:
                 if not (self._unreported or self._readers or self._read_bytes or self._uncounted_bytes):
                     self._is_report_due = False
                     return
 
-    async def _report(self) -> None:
+    async def _report(self) -> int:
+        """Report what was read since the last time, and return to how many workers."""
         with self._lock:
             for reader, address in self._readers.items():
                 if count := reader.take_read_bytes():
@@ -217,6 +226,7 @@ class BlockFolders:
         await asyncio.gather(
             *(self._report_to(each, unreported.get(each, set()), read_bytes[each]) for each in addresses)
         )
+        return len(addresses)
 
     async def _report_to(self, address: WorkerAddress, block_ids: set[int], read_bytes: Counter[int]) -> None:
         """Report to a worker which blocks were read. If it does not answer, the next block is opened by asking."""
