@@ -15,7 +15,6 @@ from pyalluxio import __version__
 from tests.support.e2e import older_program
 from tests.support.hosts import pages
 from tests.support.hosts.sharing import BACKUP, FOLDER, PORTS, RESTORE, START, lake_server, type_lines, write_only_copy
-from tests.support.hosts.sharing import PAGE as SHARING
 from tests.support.hosts.users import Site, site_before
 from tests.support.storage import seaweedfs_server
 from tests.support.waiting import wait_until
@@ -27,7 +26,7 @@ pytestmark = [
     pytest.mark.skipif(not seaweedfs_server.is_there(), reason=seaweedfs_server.WHY_MISSING),
 ]
 
-UPGRADE = "Upgrade under a job"
+UPGRADE = pages.blocks((Path(__file__).parents[3] / "docs/operate/upgrade.md").read_text())
 
 
 @pytest.fixture
@@ -101,7 +100,7 @@ with pyalluxio.FileSystem() as fs, open("lake/images/1", "rb", 0) as held:
 
 
 def test_hosts_are_upgraded_one_by_one_under_a_job(site: Site, tmp_path: Path) -> None:
-    """These are the steps of docs/operate/sharing.md, from the last release."""
+    """These are the steps of docs/operate/upgrade.md, from the last release."""
     source = older_program.source_of(older_program.LAST, tmp_path / "old")
     hosts, usual = ["g1", "h3", "h2", "h1"], site.profile
     for host in hosts:
@@ -109,7 +108,8 @@ def test_hosts_are_upgraded_one_by_one_under_a_job(site: Site, tmp_path: Path) -
         site.open_only(host, [*PORTS, 19201])  # `join` of 0.6 demands this second port between masters
     site.profile += "export PYTHONPATH=/opt/old\n"
     type_lines(site, START[1:], site.run("h1", START[0].command))
-    restart, upgrade_mount = next(each for each in pages.blocks(SHARING) if each.heading == UPGRADE).text.splitlines()
+    (of_host,) = (each for each in UPGRADE if each.heading == "A shared cache" and "fuse upgrade" in each.text)
+    restart, upgrade_mount = of_host.text.splitlines()
     with ThreadPoolExecutor(1) as background:
         job = background.submit(site.host("g1").run, f"{site.profile}python -c {shlex.quote(JOB)}", 800.0)
         site.profile = usual
