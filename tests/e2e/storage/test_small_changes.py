@@ -133,14 +133,19 @@ def test_each_change_shows_at_once(bucket, by):
                 other.read_bytes(path)
 
 
-def test_an_uploaded_folder_gets_no_inodes_for_its_small_files(bucket, tmp_path):
+@pytest.mark.parametrize("by", ["fsspec", "copyFromLocal"])
+def test_an_uploaded_folder_gets_no_inodes_for_its_small_files(bucket, tmp_path, by):
     """That is how most data sets arrive. The first file makes the folder, and the parallel ones wait for that."""
     for key in KEYS:
         (tmp_path / key).parent.mkdir(exist_ok=True)
         (tmp_path / key).write_text(key)
     before = bucket.calls_with_inode()
-    files = fsspec.filesystem("alluxio", properties=bucket.servers.client | NO_PREFETCH)
-    files.put(f"{tmp_path}/set/", bucket.path("new/set"), recursive=True)
+    if by == "fsspec":
+        files = fsspec.filesystem("alluxio", properties=bucket.servers.client | NO_PREFETCH)
+        files.put(f"{tmp_path}/set/", bucket.path("new/set"), recursive=True)
+    else:
+        bucket.fs.create_directory(bucket.path("new"))
+        assert bucket.servers.alluxio("fs", by, f"{tmp_path}/set", bucket.path("new/set")).returncode == 0
     assert (bucket.calls_with_inode() - before)["CreateFile"] <= 1
     assert [bucket.content(f"new/{key}") for key in KEYS] == [key.encode() for key in KEYS]
 

@@ -7,6 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
 
 from pyalluxio import path as paths
+from pyalluxio.client.policy import RoundRobin
 from pyalluxio.client.write.owned import Outcome, OwnedChanges, Result
 from pyalluxio.client.write.whole_file import Files, MayHaveWon, write_whole
 from pyalluxio.errors import AlluxioError, AlreadyExists, NotFound
@@ -37,7 +38,8 @@ class Client(Files, Reader, Protocol):
 async def write_bytes(fs: Client, path: str, data: memoryview, wanted: dict[str, Any]) -> None:
     """Create a file at a checked path; `wanted` are the options of `create_file`."""
     result = Result(Outcome.UNCHANGED)
-    if all(value is None for name, value in wanted.items() if name not in _WITHOUT_INODE):
+    others = (value for name, value in wanted.items() if name not in _WITHOUT_INODE)
+    if all(value is None or isinstance(value, RoundRobin) for value in others):  # their paths spread files, too
         result = await _try_worker(fs, path, data, wanted)
     if result.outcome is Outcome.DONE:
         return
