@@ -185,6 +185,9 @@ DIFFERENCES: dict[str, Callable[[Situation, Mismatch], bool]] = {
     "an upload that the bucket will refuse": lambda it, wrong: (
         it.step.call == "begin" and wrong.where == "answer" and wrong.found is None
     ),
+    "an unclosed file with the name of a folder": lambda it, wrong: (
+        it.step.call == "abandon" and it.clashes(it.step.name) and wrong[:4] == ("storage", it.step.name, "", None)
+    ),
     "the order of staged uploads": _is_staged_upload,
     "new symbolic links": lambda it, wrong: _is_on_mounted_folder(it, wrong, "symlink") and wrong.name == it.step.name,
     "new hard links": _is_copy_for_link,
