@@ -115,6 +115,11 @@ def test_a_large_host_runs_several_workers_as_one_cache(user: User, service: Odd
     assert fetches_of_an_epoch(user, service, bucket) == 0
     assert get(user, bucket, "unstored") == bytes(300_000)
 
+    user.alluxio("fs", "rm", f"/{bucket}/unstored")
+    wait_until(lambda: sum(block_counts(user)) <= len(SAMPLES) + 1, 30, "the end of its block")
+    user.alluxio("fs", "freeWorker", "127.0.0.1")
+    assert fetches_of_an_epoch(user, service, bucket) == len(SAMPLES)
+
 
 @pytest.mark.full
 def test_a_crowd_shares_one_fetch_and_a_crashed_worker_returns(

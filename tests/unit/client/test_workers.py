@@ -8,6 +8,7 @@ import pytest
 
 from pyalluxio.client.admin import workers as client_workers
 from pyalluxio.client.admin.workers import WorkerAdministration
+from pyalluxio.client.worker_groups import TIER
 from pyalluxio.errors import NotFound
 from pyalluxio.wire.gen import block_master_pb2 as pb
 from pyalluxio.wire.gen.common_pb2 import WorkerNetAddress
@@ -84,6 +85,16 @@ async def test_a_worker_that_is_silent_is_not_waited_for() -> None:
     master = Master([worker(only_there=5, silent_s=16)])
     assert (await waited(master))[0] == ["w1:30000"]
     assert master.now_s < 5
+
+
+async def test_a_host_names_the_workers_that_divide_it() -> None:
+    """`fs freeWorker HOST` and `remove-worker HOST` would fail on each large host."""
+    group = [worker("w2", port=port) for port in (30000, 31000)]
+    for each in group:
+        each.address.tieredIdentity.tiers.add(tierName=TIER, value="w2")
+    administration = WorkerAdministration(Master([worker(), *group]))  # type: ignore[arg-type]
+    assert [one.name for one in await administration.named(["w2"])] == ["w2:30000", "w2:31000"]
+    assert [one.name for one in await administration.named(["w2:31000"])] == ["w2:31000"]
 
 
 async def test_names_of_workers() -> None:

@@ -45,10 +45,11 @@ def command(invocation: Invocation, words: tuple[str, ...], form: str) -> int:
         if not any(worker.has_name(words[0]) for worker in known):
             names = ", ".join(worker.name for worker in known) or "none"
             raise NotFound(f"Worker {words[0]} is not found in Alluxio. Registered workers: {names}.")
-        (worker,) = await administration.named(words)
-        freed = await _freed(invocation, client, worker)
+        workers = await administration.named(words)
+        name = workers[0].name if len(workers) == 1 else words[0]
+        freed = _sum_of([await _freed(invocation, client, worker) for worker in workers])
         content = {
-            "worker": worker.name,
+            "worker": name,
             "freedBlocks": freed.freedBlocks,
             "onlyCopies": freed.onlyCopies,
             "blocksInUse": freed.blocksInUse,
@@ -61,12 +62,17 @@ def command(invocation: Invocation, words: tuple[str, ...], form: str) -> int:
         }
         left = " and ".join(f"{count:,} {why}" for why, count in kept.items() if count)
         if left:
-            raise FailedPrecondition(f"{freed.freedBlocks:,} blocks of {worker.name} were freed. It keeps {left}.")
+            raise FailedPrecondition(f"{freed.freedBlocks:,} blocks of {name} were freed. It keeps {left}.")
         if form == TEXT:
             click.echo("Target worker has been freed successfully.")
 
     ask(invocation, work)
     return 0
+
+
+def _sum_of(replies: list[Any]) -> Any:
+    counts = ("freedBlocks", "onlyCopies", "blocksInUse")
+    return type(replies[0])(**{count: sum(getattr(each, count) for each in replies) for count in counts})
 
 
 async def _freed(invocation: Invocation, client: MasterClient, worker: KnownWorker) -> Any:

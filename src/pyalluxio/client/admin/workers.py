@@ -82,19 +82,19 @@ class WorkerAdministration:
         return [_known(info) for info in reply.workerInfos]
 
     async def named(self, names: Sequence[str]) -> list[KnownWorker]:
-        """Return the workers with these names, each once.
+        """Return the workers with these names, each once. The name of a host stands for its whole group.
 
-        Raises:   NotFound: a name matches no worker, or several.
+        Raises:   NotFound: a name matches no worker, or several that are not one group.
         """
         workers = await self.workers()
         chosen: dict[str, KnownWorker] = {}
         for name in names:
             found = [worker for worker in workers if worker.has_name(name)]
-            if len(found) != 1:
+            if len({worker.group or worker.name for worker in found}) != 1:
                 whose = ", ".join(worker.name for worker in found or workers) or "none"
                 why = f"Several workers are named {name}" if found else f"No worker is named {name}"
                 raise NotFound(f"{why}. Name one by host and web port: {whose}.")
-            chosen[found[0].name] = found[0]
+            chosen |= {worker.name: worker for worker in found}
         return list(chosen.values())
 
     async def remove(self, worker: KnownWorker, *, disable: bool) -> None:
