@@ -510,16 +510,20 @@ class Requests:
             if status.name in listed:
                 entry, inode = listed[status.name]
             else:  # the kernel looks it up when it needs it
-                entry, inode = protocol.NO_ENTRY, self._inode_of(directory, status)
+                entry = protocol.NO_ENTRY
+                inode = self._inode_of(directory, status)
             reply += entry + protocol.directory_entry(status.name.encode(), inode, _listed_kind(status), offset)
         listing.note_sent(start, offset - 2)
         return bytes(reply)
 
     async def _learn_listed(self, request: Request, listing: Listing, entries: list[FileInfo]) -> _Listed:
         """Give listed entries their nodes, each in the process that has its name."""
-        tree, directory, asked_s = self._tree, listing.node, listing.asked_s
+        tree = self._tree
+        directory = listing.node
+        asked_s = listing.asked_s
         parts = tree.by_owner(directory, [one for one in entries if one.has_id and _listed_kind(one) != _UNKNOWN_KIND])
-        own_part, listed = parts.pop(tree.siblings.number, []), {}
+        own_part = parts.pop(tree.siblings.number, [])
+        listed = {}
         if parts:
             facts = directory.id, asked_s, request.uid, request.gid
             calls = (tree.siblings.ask(owner, _LEARN_LISTED, part, *facts) for owner, part in parts.items())

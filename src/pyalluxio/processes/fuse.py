@@ -105,7 +105,8 @@ async def _run(
     mounted: Callable[[], None] | None,
 ) -> None:
     (fs, root, own_user), channel = await _connect(conf, source, options), supervised.channel
-    siblings, children = member.siblings, member.children
+    siblings = member.siblings
+    children = member.children
     is_first = siblings.number == 0
 
     async def connect_for(user: str) -> AsyncFileSystem:

@@ -199,7 +199,8 @@ class LocalCluster:
         """Return the properties that a worker of a group has in place of those of its host."""
         if not self.is_group or member.role != "worker":
             return {}
-        of_host, workers = LOCAL_DEFAULTS["worker"] | self.overrides, self.workers
+        of_host = LOCAL_DEFAULTS["worker"] | self.overrides
+        workers = self.workers
         return worker_shares.share_of(of_host, member.name, len(workers), is_first=member == workers[0])
 
     def set_group(self, count: int) -> None:
@@ -210,7 +211,8 @@ class LocalCluster:
             rpc = _free_port(workers[0].ports["rpc"], taken)
             ports = {"rpc": rpc, "web": _free_port(workers[0].ports["web"], {*taken, rpc})}
             workers.append(Member(f"worker{number + 1}", "worker", ports, workers[0].host))
-        self.members, self.is_group = [*self.masters, *workers], count > 1
+        self.members = [*self.masters, *workers]
+        self.is_group = count > 1
 
     def _running_names(self) -> set[str]:
         return {process.name for process in running_among([self.process_of(member) for member in self.members])}

@@ -210,7 +210,8 @@ class Children:
 
     def __init__(self, children: Sequence[_Child], hang_timeout_s: float) -> None:
         self._all = children
-        self._dispatchers, self._servers = children[:1], children[1:]
+        self._dispatchers = children[:1]
+        self._servers = children[1:]
         self._hang_timeout_s = hang_timeout_s
         self._changed = asyncio.Event()
         self._on_unmount: Callable[[], None] | None = None  # None: the mount does not depend on them yet, or any more
@@ -277,7 +278,8 @@ class Children:
     def _note_end(self, child: _Child) -> None:
         asyncio.get_running_loop().remove_reader(child.channel)
         code = os.waitstatus_to_exitcode(os.waitpid(child.pid, 0)[1])
-        child.state, child.failure = _State.ENDED, child.failure or supervisor.ending(child.pid, code)
+        child.state = _State.ENDED
+        child.failure = child.failure or supervisor.ending(child.pid, code)
         if self._on_unmount is None:
             return
         if code or child not in self._dispatchers:

@@ -59,7 +59,8 @@ class Server:
         self.connections: dict[_Connection, asyncio.Task[None]] = {}
         self.is_stopping = False
         self.segments = SmallSegments(listening) if inbox is None else inbox.segments
-        self._listening, self._inbox = listening, inbox
+        self._listening = listening
+        self._inbox = inbox
         self._listener = Listener(
             [listening] if inbox is None else [],
             partial(_Connection, self),

@@ -133,7 +133,8 @@ def _empty(fs: FileSystem, path: str) -> None:
 @contextmanager
 def _cache(setup: Setup) -> Iterator[_Cache]:
     top = Path(tempfile.mkdtemp(prefix="alluxio-bench-"))
-    folder, mounted = top / "cache", top / "mounted"
+    folder = top / "cache"
+    mounted = top / "mounted"
     environ = {**os.environ, **handover.environment_of(setup.properties), "XDG_STATE_HOME": str(top / "state")}
     try:
         port = _unused_port()

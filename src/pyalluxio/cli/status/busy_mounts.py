@@ -42,7 +42,8 @@ def _busy_percent(mount: mount_table.Mount) -> int:
 
 
 def _command(mount: mount_table.Mount, pid: int, cache: HostCache | None, up: str) -> str:
-    folder, path = f"{mount.folder}-ro", mount_table.path_of(mount, mount_table.RUNNING)
+    folder = f"{mount.folder}-ro"
+    path = mount_table.path_of(mount, mount_table.RUNNING)
     # Without a storage, `up` mounts the only one, or all those of a shared cache.
     if (
         cache is not None

@@ -130,7 +130,8 @@ def _add_processes(status: Data, cache: HostCache) -> None:
     crashes, is_supervised = crashes_in(cache.folder), cache.supervisor.running() is not None
     is_stopped = not (is_supervised or cache.running())
     status["up"] = {"folder": str(cache.folder), "page": cache.existing.web_page, "processes": []}
-    processes, fixes = cache.processes(), defaultdict[str, list[str]](list)
+    processes = cache.processes()
+    fixes = defaultdict[str, list[str]](list)
     for process, identity in zip(processes, identities_of(processes), strict=True):
         record = crashes.get(process.name, Crashes())
         role = "endpoint" if process.role == "proxy" else process.role
@@ -150,7 +151,8 @@ def _add_processes(status: Data, cache: HostCache) -> None:
     for role, (fix, *others) in fixes.items():
         text = f"The {role} of this host does not run."
         if role == "worker" and cache.existing.is_group:
-            count, verb = 1 + len(others), "do" if others else "does"
+            count = 1 + len(others)
+            verb = "do" if others else "does"
             text = f"{count} of the {len(cache.existing.workers)} workers of this host {verb} not run."
         _add(status, Problem("process-down", ERROR, text, fix))
     if why := cache.why_foreign():

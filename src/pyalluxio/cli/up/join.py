@@ -270,7 +270,8 @@ def _enroll(cluster: LocalCluster, token: JoinToken, host: str, *, may_shrink: b
     except FailedPrecondition:
         if not (may_shrink and cluster.is_group):
             raise
-    count, ports = len(cluster.workers), shared_cluster.shown_ports(cluster)
+    count = len(cluster.workers)
+    ports = shared_cluster.shown_ports(cluster)
     cluster.set_group(1)
     certificate = attempt()
     report(

@@ -69,13 +69,15 @@ class BorrowedFolders:
             self._siblings.tell(owner, _RENEW, self._siblings.number, node_ids)
 
     async def _borrow(self, node_id: int) -> None:
-        siblings, task = self._siblings, asyncio.current_task()
+        siblings = self._siblings
+        task = asyncio.current_task()
         try:
             folder: _Description = await siblings.ask(owner_of_node(node_id), _DESCRIBE, siblings.number, node_id)
             parent = await self.get(folder.parent_id)
             if self._arriving.get(node_id) is task:  # else it is gone already
                 node = self._nodes.restore(node_id, folder.attributes, folder.known_s)
-                node.inode, node.was_listed = folder.inode, folder.was_listed
+                node.inode = folder.inode
+                node.was_listed = folder.was_listed
                 self._nodes.move(node, parent, folder.name)
                 self.copy_ids.add(node_id)
         finally:

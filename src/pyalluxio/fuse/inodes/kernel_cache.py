@@ -92,7 +92,8 @@ class KernelCache:
 
         holder_pids  the programs that have got the lock
         """
-        siblings, outdated_s = self._tree.siblings, self._tree.outdated_s
+        siblings = self._tree.siblings
+        outdated_s = self._tree.outdated_s
         await self._drop_own()
         await asyncio.gather(*(siblings.ask(other, _OUTDATED, outdated_s, holder_pids) for other in siblings.others))
 

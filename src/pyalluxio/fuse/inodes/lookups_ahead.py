@@ -74,7 +74,8 @@ class LookupsAhead:
     def adopt(self, directory_id: int, after: str, page: list[FileInfo], asked_s: float) -> None:
         """Go on with the run of another process, which has listed the names after one."""
         run = self._runs[directory_id] = Run()
-        run.last_name, run.length = after, RUN_MIN
+        run.last_name = after
+        run.length = RUN_MIN
         run.take_page(page, asked_s, OwnChanges.latest)
 
     def end_run(self, directory: Node) -> None:

@@ -34,9 +34,15 @@ def dispatch(device: int, memory: SharedMemory, queues: Sequence[int]) -> None:
 
     queues  the descriptor of one for each process; a full one makes all others wait
     """
-    inbox, clear_inbox, count = memory.inbox, memory.clear_inbox, len(queues)
-    buffers, head, lookup, name_offset = [inbox], _HEAD.unpack_from, int(Op.LOOKUP), IN_HEADER.size
-    read, write = os.readv, os.write
+    inbox = memory.inbox
+    clear_inbox = memory.clear_inbox
+    count = len(queues)
+    buffers = [inbox]
+    head = _HEAD.unpack_from
+    lookup = int(Op.LOOKUP)
+    name_offset = IN_HEADER.size
+    read = os.readv
+    write = os.write
     if head(inbox)[1] in (Op.FORGET, Op.BATCH_FORGET):
         clear_inbox()
     while True:

@@ -124,7 +124,8 @@ class Siblings:
                 log.exception('The message "%s" of process number %d has failed', kind, sender)
 
     async def _answer(self, sender: int, kind: str, call_id: int, arguments: tuple[object, ...]) -> None:
-        error_number, result = errno.EIO, None
+        error_number = errno.EIO
+        result = None
         try:
             result = await self._handlers[kind](*arguments)
             error_number = 0

@@ -29,14 +29,17 @@ class RecentOpens:
         """Write down an open of this process, which has this number."""
         text = f"{user}\0{path}".encode()
         if _OPEN.size + len(text) <= OPEN_BYTES_MAX:
-            start, entry = _slot(number, self._written_count), _OPEN.pack(monotonic(), len(text)) + text
+            start = _slot(number, self._written_count)
+            entry = _OPEN.pack(monotonic(), len(text)) + text
             self._memory[start : start + len(entry)] = entry
             self._written_count += 1
             _COUNT.pack_into(self._memory, number * _RING_BYTES, self._written_count)
 
     def take(self) -> tuple[list[tuple[str, str]], bool]:
         """Return the users and paths of all opens since the last call, in their order; and whether none is missing."""
-        memory, opens, is_complete = self._memory, [], True
+        memory = self._memory
+        opens = []
+        is_complete = True
         for number, taken_count in enumerate(self._taken_counts):
             count = self._taken_counts[number] = max(taken_count, *_COUNT.unpack_from(memory, number * _RING_BYTES))
             is_complete &= count - taken_count <= OPENS_KEPT

@@ -157,7 +157,8 @@ def _add(
     groups = _groups_with(block, sites)
     possible = [key for key, site in sites.items() if key not in block.copies and site.group not in groups]
     if not possible:
-        what, count = "hosts" if groups else "workers", separate_count(sites, sites)
+        what = "hosts" if groups else "workers"
+        count = separate_count(sites, sites)
         return Lacking(f"{wanted.least} copies need {wanted.least} {what} in service, and there are {count}")
     possible = [worker_id for worker_id in possible if sites[worker_id].capacity_bytes >= block.length_bytes]
     possible = [worker_id for worker_id in possible if worker_id not in avoided]

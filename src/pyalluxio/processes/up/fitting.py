@@ -36,7 +36,8 @@ def fit(cache: HostCache, size_bytes: int | None, workers: Workers, given: Mappi
 
     given  the properties of the command
     """
-    kept, before = cache.properties, None if cache.cluster is None else len(cache.cluster.workers)
+    kept = cache.properties
+    before = None if cache.cluster is None else len(cache.cluster.workers)
     is_sized = sizes.QUOTA in kept and size_bytes is None
     if is_sized and workers is None and sizes.QUOTA not in given:
         return Fit({}, before or 0)
@@ -61,7 +62,8 @@ def fit(cache: HostCache, size_bytes: int | None, workers: Workers, given: Mappi
 def _room(cache: HostCache, *, is_measured: bool) -> sizes.Room:
     """is_measured  with the room of its folder, which takes a walk over the whole cache"""
     machine = conf.Machine()
-    kind, folder_bytes = host_cache.file_system_of(cache.folder), 0
+    kind = host_cache.file_system_of(cache.folder)
+    folder_bytes = 0
     if is_measured:
         names = ["worker1"] if cache.cluster is None else [each.name for each in cache.cluster.workers] or ["worker1"]
         first, *others = (machine.room_bytes(str(cache.folder / name / "tier")) for name in names)

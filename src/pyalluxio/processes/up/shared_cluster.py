@@ -208,7 +208,8 @@ async def drain(fs: AsyncFileSystem, cluster: LocalCluster, wait_s: float, repor
 
     Raises:   FailedPrecondition: one is still needed, and all are back in service.
     """
-    host, workers = cluster.workers[0].host, WorkerAdministration(fs.context.master)
+    host = cluster.workers[0].host
+    workers = WorkerAdministration(fs.context.master)
 
     async def take_out(*, is_cancelled: bool) -> None:
         if cluster.is_shared:  # a host that is only a worker may not administer

@@ -66,7 +66,8 @@ def worker_count(room: Room, directory_bytes: int) -> int:
     """Return how many workers a new cache runs; `directory_bytes` is the size of its smallest storage directory."""
     if room.cpus < LARGE_HOST_CPUS_MIN:
         return 1
-    by_cpus, by_memory = room.cpus // CPUS_FOR_A_WORKER, room.memory_bytes // MEMORY_FOR_A_WORKER_BYTES
+    by_cpus = room.cpus // CPUS_FOR_A_WORKER
+    by_memory = room.memory_bytes // MEMORY_FOR_A_WORKER_BYTES
     return max(1, min(by_cpus, by_memory, directory_bytes // CACHE_FOR_A_WORKER_BYTES, WORKERS_MAX))
 
 

@@ -35,7 +35,8 @@ _METADATA, _TAGGING = "x-amz-metadata-directive", "x-amz-tagging-directive"
 
 async def copy(request: Request) -> None:
     """Copy an object; onto itself, only its metadata changes, for which a bucket needs a new version."""
-    headers, address = request.exchange.headers, request.address
+    headers = request.exchange.headers
+    address = request.address
     named = await _source_address(request)
     if (small := await _small_source(request, named)) is not None:
         xattr = _attributes_of_copy(request, small.xattr)
@@ -81,8 +82,10 @@ async def copy(request: Request) -> None:
 
 
 def _attributes_of_copy(request: Request, of_source: Mapping[str, bytes]) -> dict[str, bytes]:
-    headers, settings = request.exchange.headers, request.settings
-    replaces_metadata, replaces_tags = _replaces(headers, _METADATA), _replaces(headers, _TAGGING)
+    headers = request.exchange.headers
+    settings = request.settings
+    replaces_metadata = _replaces(headers, _METADATA)
+    replaces_tags = _replaces(headers, _TAGGING)
     xattr = attributes.of_request(headers, settings) if replaces_metadata else attributes.of_copy(of_source, headers)
     return xattr | (
         attributes.tags_of_request(headers, settings) if replaces_tags else {TAGS: of_source.get(TAGS, b"")}

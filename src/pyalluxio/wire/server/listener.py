@@ -165,7 +165,8 @@ class Listener:
     def admit(self, connection: socket.socket) -> None:
         """Treat a connection that another process has merely accepted like one of this listener's own sockets."""
         try:
-            self.port, host = connection.getsockname()[1], connection.getpeername()[0]
+            self.port = connection.getsockname()[1]
+            host = connection.getpeername()[0]
         except OSError:  # its client has left
             connection.close()
             return
