@@ -39,7 +39,7 @@ FOLDERS = {
     for one in (
         Folder("small", FILES, 1000, per_directory=20),
         Folder("medium", 12, 300_000),
-        Folder("archives", 12, 1_500_000),
+        Folder("archives", 28, 1_500_000),
         Folder("loop", 60, 100_000),
         Folder("archived", 8, 1000, archived_count=1),
     )
@@ -294,6 +294,10 @@ def test_files_that_are_read_whole_in_steps_soon_take_one_request(site: Site, in
         assert min(each.reads for each in costs[:4]) >= 3, costs
         # Until a worker has seen some of these lengths, it gets the status by a GET of the first bytes.
         assert all(each.reads == 1 or (each.reads, each.heads) == (2, 0) for each in costs[5:]), costs
+        for path in paths[:11:-1]:  # now each worker sees some
+            with site.admin.open(path) as file:
+                file.read(1)
+        wait_until(lambda: not site.bucket.counts().sending)
         sent_bytes = [cost(path, steps[:1]).sent_bytes for path in shuffled[8:]]
         assert sent_bytes[0] == size and max(sent_bytes[2:]) < size / 4, "readers of headers end the guessing"
 

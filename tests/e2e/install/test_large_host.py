@@ -20,6 +20,7 @@ from pyalluxio.client import FileSystem
 from pyalluxio.processes.up import orphans
 from tests.support import large_host, strangers
 from tests.support.e2e.older_program import source_of
+from tests.support.e2e.launching import PATIENT
 from tests.support.e2e.up import PROGRAM, TIMEOUT_S, User, user_in
 from tests.support.hosts.sharing import FOLDER, PORTS, lake_server, token_in
 from tests.support.hosts.users import site_before
@@ -52,7 +53,8 @@ def bucket(s3: S3Server) -> str:
 
 @pytest.fixture
 def user(service: OddService, tmp_path: Path) -> Iterator[User]:
-    (tmp_path / "sitecustomize.py").write_text(large_host.PRETENCE)
+    patience = (PATIENT / "sitecustomize.py").read_text()  # these tests count requests
+    (tmp_path / "sitecustomize.py").write_text(patience + large_host.PRETENCE)
     with user_in(tmp_path / "home", service.endpoint) as found:
         found.variables["PYTHONPATH"] = str(tmp_path)
         yield found

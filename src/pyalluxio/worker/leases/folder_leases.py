@@ -15,7 +15,6 @@ Events are ordered by *stamps*, which rise. `master/leases/loans.py` is the lead
 from __future__ import annotations
 
 import math
-from collections import deque
 from collections.abc import Callable, Container
 from functools import lru_cache
 
@@ -34,7 +33,6 @@ NAMES_MAX = 300_000  # of all leases together; about 30 MB
 CLAIMS_MAX = 100_000
 USED_MAX = 100_000  # folders; a worker that has used more gets every listing in its trees
 GIVEN_UP_MAX = 16  # folders of one lease
-LENGTHS_KEPT = 4
 
 
 @lru_cache(maxsize=LEASES_MAX)
@@ -61,7 +59,7 @@ class FolderLease:
         self._folders = frozenset(message.folders)
         self._base = message.base
         self._base_id = message.stableId
-        self.lengths = deque(filter(None, [message.listedBytes]), LENGTHS_KEPT)  # of its latest objects
+        self.listed_bytes: int = message.listedBytes  # of the object that it was asked for, if a listing has shown that
         self.name_count = len(self._exceptions) + len(self._folders)
 
     @cached_property

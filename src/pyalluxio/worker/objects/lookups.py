@@ -239,7 +239,7 @@ class Lookups:
         limit = min(wish.fetched_bytes_max, lease.form.block_size)
         if reader.listed is not None:
             return min(reader.listed.length, limit)
-        return steps.expected_bytes(self.requests.latest_lengths(lease), limit)
+        return steps.expected_bytes(self.requests.latest_lengths(lease, reader.path), limit)
 
     # --- hits and requests ------------------------------------------------------------------------------------------
 

@@ -25,7 +25,7 @@ from pyalluxio.wire.auth import users
 from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.blocks.read_frames import FETCHES, IS_AHEAD, STORAGE_WAIT_S, WITH_ATTRIBUTES
 from pyalluxio.wire.gen import lease_pb2 as pb
-from pyalluxio.worker.leases.folder_leases import LENGTHS_KEPT, FolderLease
+from pyalluxio.worker.leases.folder_leases import FolderLease
 from pyalluxio.worker.leases.object_table import Row
 from pyalluxio.worker.leases.renewals import Renewals
 from pyalluxio.worker.objects import versions
@@ -39,6 +39,9 @@ from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
 log = logging.getLogger(__name__)
 
 MOUNTS_MAX = 1000
+# The lengths of the latest objects are kept for so many folders and mounts.
+PLACES_MAX = 5000
+LENGTHS_KEPT = 4
 HEAD_TIMEOUT_S = STORAGE_WAIT_S - 1
 PAUSE_S = 2.0
 # Of the GETs under way. Most objects are far shorter than what is requested, and take no more than their length.
@@ -136,17 +139,24 @@ class Requests:
         self._fetches = fetches
         self._mounts = mounts
         self._requested_bytes = 0
-        self._lengths: BoundedMap[int, deque[int]] = BoundedMap(MOUNTS_MAX)  # of the latest objects, by mount
+        self._lengths: BoundedMap[str | int, deque[int]] = BoundedMap(PLACES_MAX)  # by folder, and by the id of a mount
         self._probe_s: BoundedMap[int, float] = BoundedMap(MOUNTS_MAX)  # when a mount that has failed is tried again
 
-    def latest_lengths(self, lease: FolderLease) -> Sequence[int]:
-        """Return those of the objects that were read under a lease, or else in its mount."""
-        return lease.lengths or self._lengths.get(lease.form.mount_id) or ()
+    def latest_lengths(self, lease: FolderLease, path: str) -> Sequence[int]:
+        """Return those of the objects that were read beside a path, or else one that was listed, or its mount's."""
+        folder = paths.parent(path)
+        if lengths := self._lengths.get(folder):
+            return lengths
+        if lease.listed_bytes and lease.top in (path, folder):
+            return (lease.listed_bytes,)
+        return self._lengths.get(lease.form.mount_id) or ()
 
     def note_length(self, reader: Reader, lease: FolderLease, length: int) -> None:
         if reader.wish.flags & FETCHES:
-            lease.lengths.append(length)
-            self._lengths.setdefault(lease.form.mount_id, deque(maxlen=LENGTHS_KEPT)).append(length)
+            for place in (paths.parent(reader.path), lease.form.mount_id):
+                lengths = self._lengths.use(place) or deque(maxlen=LENGTHS_KEPT)
+                lengths.append(length)
+                self._lengths[place] = lengths
 
     async def send(self, reader: Reader, lease: FolderLease, fetched_bytes: int) -> Request:
         """Send a GET, or a HEAD if no bytes are wanted, and record its result."""
