@@ -127,6 +127,24 @@ async def test_a_folder_that_was_still_shown_as_missing(is_reused: bool) -> None
         assert ("a/d/new" in bucket.objects) == is_reused
 
 
+@pytest.mark.parametrize(("source", "moved"), [("/old/f", "/d/moved"), ("/old", "/d/moved/f")])
+async def test_what_is_renamed_into_a_folder_was_not_missed_there(source: str, moved: str) -> None:
+    """The file is older than the answer that its new folder is missing, so its deletion was refused."""
+    bucket = MemoryBucket(["old/f", "other"])
+    async with bucket.disk().master() as master:
+        with pytest.raises(FileDoesNotExist):
+            await master.names("/d")
+        store_now(master, bucket, "d/new")
+        with pytest.raises(FileDoesNotExist):
+            await master.names("/d")
+        master.clock.ms += HOUR_MS
+        await master.rename(source, "/d/moved")
+        await master.delete(moved)
+        assert moved[1:] not in bucket.objects
+        with pytest.raises(OtherVersionKept):
+            await master.delete("/d/new")
+
+
 async def test_a_file_that_a_reused_listing_has_missed_in_a_file_system() -> None:
     """Folders and HDFS keep no pages to compare."""
     async with Disk(**{MAX_AGE: "1min"}).master() as master:

@@ -25,6 +25,7 @@ class MissedFiles:
         self._reused_s: BoundedMap[str, float] = BoundedMap(PATHS_MAX)  # by folder
         self._missed_s: BoundedMap[str, float] = BoundedMap(PATHS_MAX)  # by file, or by the top of a new tree
         self._seen: BoundedMap[str, float] = BoundedMap(PATHS_MAX)  # by file: the time of the mark that has ended
+        self._arrived_s: BoundedMap[str, float] = BoundedMap(PATHS_MAX)  # by the target of a rename
 
     @property
     def has_any(self) -> bool:
@@ -34,6 +35,7 @@ class MissedFiles:
         self._reused_s.clear()
         self._missed_s.clear()
         self._seen.clear()
+        self._arrived_s.clear()
 
     def note_reuse(self, folder: str, now_s: float) -> None:
         """Record that a caller gets a listing which is older than its call."""
@@ -57,9 +59,18 @@ class MissedFiles:
             self._seen[path] = missed_s
             self._missed_s.pop(path, None)
 
+    def note_arrived(self, top: str) -> None:
+        """Record the target of a rename. Its files may be old, but no earlier listing can have missed them here."""
+        if (missed_s := self._marked_s(top)) > -math.inf:
+            self._arrived_s[top] = missed_s
+
     def missed_s(self, path: str) -> float:
         """Return when a caller last got a listing without a file; -inf if none did, or if it was seen since."""
         if not self._missed_s:
             return -math.inf
-        missed_s = max(self._missed_s.get(each, -math.inf) for each in paths.upwards(path))
-        return missed_s if missed_s > self._seen.get(path, -math.inf) else -math.inf
+        missed_s = self._marked_s(path)
+        arrived_s = max(self._arrived_s.get(each, -math.inf) for each in paths.upwards(path))
+        return missed_s if missed_s > max(arrived_s, self._seen.get(path, -math.inf)) else -math.inf
+
+    def _marked_s(self, path: str) -> float:
+        return max(self._missed_s.get(each, -math.inf) for each in paths.upwards(path))

@@ -128,6 +128,7 @@ class Metadata:
 
         is_known_version  the storage has shown that this was the file of the namespace
         """
+        self.missed.note_arrived(target)
         if is_known_version or paths.is_temporary(source):
             self.wrote(target)
             return
