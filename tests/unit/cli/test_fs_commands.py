@@ -206,6 +206,21 @@ def test_mistakes_are_reported_before_anything_is_asked(
     assert shown.out == ""
 
 
+@pytest.mark.parametrize(
+    ("name", "usage", "too_many"),
+    [("checksum", "PATH", 2), ("head", "PATH", 2), ("chown", "OWNER[:GROUP] PATH", 3), ("cp", "SOURCE TARGET", 3)],
+)
+def test_the_help_shows_the_arguments_that_a_command_takes(
+    name: str, usage: str, too_many: int, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """A user who reads `PATH...` gives several paths, and is refused."""
+    assert run_program(["fs", name, "--help"]) == 0
+    assert capsys.readouterr().out.splitlines()[0].endswith(f"{name} [OPTIONS] {usage}")
+    nowhere = ["-Dalluxio.master.hostname=127.0.0.1", "-Dalluxio.master.rpc.port=1"]
+    assert run_program(["fs", *nowhere, name, *["/a"] * too_many]) == 1
+    assert f"requires at most {too_many - 1} argument" in capsys.readouterr().err
+
+
 def test_no_cluster_is_reported_within_seconds(capsys: pytest.CaptureFixture[str]) -> None:
     """A person who mistyped the host must not wait two minutes."""
     quick = "-Dalluxio.user.rpc.retry.max.duration=200ms"

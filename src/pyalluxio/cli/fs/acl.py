@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import click
 
 from pyalluxio.cli.forms import form_options, listing
-from pyalluxio.cli.fs.support import arity, each, fs_command, paths_argument, run, run_each
+from pyalluxio.cli.fs.support import each, fs_command, paths_argument, run, run_each
 from pyalluxio.cli.ignored_options import warn_if_given
 
 if TYPE_CHECKING:
@@ -17,11 +17,10 @@ if TYPE_CHECKING:
 
 @fs_command("getfacl", "alluxio fs getfacl /data")
 @form_options()
-@paths_argument
+@paths_argument("PATH")
 @click.pass_obj
 def getfacl(invocation: Invocation, words: tuple[str, ...], form: str) -> int:
     """Print the access control list of a path, default entries last."""
-    arity(words, 1, 1)
 
     async def work(fs: AsyncFileSystem) -> None:
         from pyalluxio.cli.fs import data as fs_data
@@ -56,7 +55,7 @@ def getfacl(invocation: Invocation, words: tuple[str, ...], form: str) -> int:
 @click.option("-x", "remove", metavar="ENTRIES", help="Remove entries, named without bits.")
 @click.option("-b", "remove_all", is_flag=True, help="Remove all entries but the base ones.")
 @click.option("-k", "remove_default", is_flag=True, help="Remove the default entries.")
-@paths_argument
+@paths_argument("PATH")
 @click.pass_obj
 def setfacl(
     invocation: Invocation,
@@ -73,7 +72,6 @@ def setfacl(
 
     An entry is `[default:](user|group|mask|other):[name]:rwx`; several are separated by commas.
     """
-    arity(words, 1, 1)
     actions = {
         "REPLACE": replace,
         "MODIFY": modify,

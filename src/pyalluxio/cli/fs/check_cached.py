@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import click
 
 from pyalluxio.cli.forms import form_options, listing
-from pyalluxio.cli.fs.support import arity, each, fs_command, paths_argument, run
+from pyalluxio.cli.fs.support import each, fs_command, paths_argument, run
 from pyalluxio.errors import AlluxioError, NotDirectory
 
 if TYPE_CHECKING:
@@ -37,14 +37,13 @@ TITLES = {FULL: "Fully cached", PARTIAL: "Partially cached", NONE: "Not cached",
 )
 @click.option("--sample", type=click.IntRange(1), default=1, show_default=True, help="Check only one in N files.")
 @form_options(has_format=False)
-@paths_argument
+@paths_argument("PATH")
 @click.pass_obj
 def command(invocation: Invocation, words: tuple[str, ...], limit: int, sample: int, form: str) -> int:
     """Check how many of the files in a directory are cached; those in directories below are not counted.
 
     Files that are neither cached completely nor in the under storage cannot be read. They count as failed.
     """
-    arity(words, 1, 1)
 
     async def work(fs: AsyncFileSystem) -> None:
         async def one(path: str) -> None:

@@ -13,7 +13,7 @@ import click
 
 from pyalluxio.cli.forms import TEXT, form_options, listing, printable
 from pyalluxio.cli.fs.progress_line import progress_line
-from pyalluxio.cli.fs.support import arity, each, fs_command, paths_argument, run
+from pyalluxio.cli.fs.support import each, fs_command, paths_argument, run
 from pyalluxio.cli.ignored_options import warn_if_given
 from pyalluxio.concurrency.parallel import for_each
 from pyalluxio.errors import AlluxioError, raise_all
@@ -41,7 +41,7 @@ FAILURES_MAX = 100
     help="With -r: number of paths repaired at a time.  [default: 2 per CPU]",
 )
 @form_options(has_format=False)
-@paths_argument
+@paths_argument("PATH...")
 @click.pass_obj
 def command(invocation: Invocation, words: tuple[str, ...], repairs: bool, threads: int | None, form: str) -> int:
     """List the files and directories that differ from the under storage, or repair them.
@@ -49,7 +49,6 @@ def command(invocation: Invocation, words: tuple[str, ...], repairs: bool, threa
     A repair loads new and changed files and removes those that have vanished there. Files that exist only in Alluxio
     are kept; if the under storage has another file with the same name, an error is reported.
     """
-    arity(words, 1, None)
     if not repairs:
         warn_if_given("--threads", because="nothing is repaired without -r")
     count = threads or 2 * len(os.sched_getaffinity(0))

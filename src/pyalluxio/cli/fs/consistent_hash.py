@@ -42,7 +42,7 @@ RECORD_BYTES_MAX = 16 << 20
 @click.option("--compare", "action", flag_value="compare", help="Compare two records.")
 @click.option("--clean", "action", flag_value="clean", help="Delete the small files; the records stay.")
 @form_options(has_format=False)
-@paths_argument
+@paths_argument("[RECORD RECORD]")
 @click.pass_obj
 def command(invocation: Invocation, words: tuple[str, ...], action: str | None, form: str) -> int:
     """Check whether cached files are still on the workers from which clients read them.

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from pyalluxio.cli.fs.support import arity, bytes_of, fs_command, is_literal, new_path, paths_argument, run
+from pyalluxio.cli.fs.support import bytes_of, fs_command, is_literal, new_path, paths_argument, run
 
 if TYPE_CHECKING:
     from pyalluxio.cli.invocation import Invocation
@@ -20,11 +20,10 @@ if TYPE_CHECKING:
 )
 @click.option("--thread", "--threads", "threads", type=click.IntRange(1, 1024), help="Files at a time.")
 @click.option("--buffersize", "--buffer-size", "buffer", default="8MB", show_default=True, help="Bytes at once.")
-@paths_argument
+@paths_argument("SOURCE TARGET")
 @click.pass_obj
 def command(invocation: Invocation, words: tuple[str, ...], threads: int | None, buffer: str) -> int:
     """Copy a local file, or the content of a local folder: SOURCE TARGET."""
-    arity(words, 2, 2)
     target = new_path(words[1])
     buffer_bytes = bytes_of(buffer)
 

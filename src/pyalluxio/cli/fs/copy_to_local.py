@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from pyalluxio.cli.fs.support import arity, bytes_of, fs_command, is_literal, paths_argument, run
+from pyalluxio.cli.fs.support import bytes_of, fs_command, is_literal, paths_argument, run
 
 if TYPE_CHECKING:
     from pyalluxio.cli.invocation import Invocation
@@ -20,14 +20,13 @@ if TYPE_CHECKING:
 )
 @click.option("--thread", "--threads", "threads", type=click.IntRange(1, 1024), help="Files at a time.")
 @click.option("--buffersize", "--buffer-size", "buffer", default="64MB", show_default=True, help="Bytes at once.")
-@paths_argument
+@paths_argument("SOURCE TARGET")
 @click.pass_obj
 def command(invocation: Invocation, words: tuple[str, ...], threads: int | None, buffer: str) -> int:
     """Copy a file, or the content of a directory, to this machine: SOURCE TARGET. Existing files are replaced.
 
     Everything that a SOURCE with `*` matches is copied into TARGET under its own name.
     """
-    arity(words, 2, 2)
     buffer_bytes = bytes_of(buffer)
 
     async def work(fs: AsyncFileSystem) -> None:

@@ -8,7 +8,6 @@ import click
 
 from pyalluxio.cli.forms import form_options
 from pyalluxio.cli.fs.support import (
-    arity,
     bytes_of,
     fs_command,
     is_literal,
@@ -37,7 +36,7 @@ if TYPE_CHECKING:
 @click.option("--buffersize", "--buffer-size", "buffer", default="8MB", show_default=True, help="Bytes at once.")
 @click.option("-p", "--preserve", is_flag=True, help="Keep owner, group, mode and ACL.")
 @form_options(has_format=False)
-@paths_argument
+@paths_argument("SOURCE TARGET")
 @click.pass_obj
 def command(
     invocation: Invocation,
@@ -49,7 +48,6 @@ def command(
     form: str,
 ) -> int:
     """Copy SOURCE to TARGET; into it if it is a directory. -R copies directories, too."""
-    arity(words, 2, 2)
     source, target = words
     if not target.startswith(LOCAL_SCHEME):
         target = new_path(target)

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from pyalluxio.cli.fs.support import arity, fs_command, paths_argument, run_each
+from pyalluxio.cli.fs.support import fs_command, paths_argument, run_each
 
 if TYPE_CHECKING:
     from pyalluxio.cli.invocation import Invocation
@@ -18,11 +18,10 @@ if TYPE_CHECKING:
     """alluxio fs pin /data/lookup
     alluxio fs pin /data/lookup SSD""",
 )
-@paths_argument
+@paths_argument("PATH [MEDIUM...]")
 @click.pass_obj
 def pin(invocation: Invocation, words: tuple[str, ...]) -> int:
     """Keep a file, or everything below a directory, from being evicted: PATH [MEDIUM ...]."""
-    arity(words, 1, None)
 
     async def change(fs: AsyncFileSystem, path: str) -> None:
         await fs.set_attribute(path, pinned=True, pinned_media=words[1:])
@@ -32,11 +31,10 @@ def pin(invocation: Invocation, words: tuple[str, ...]) -> int:
 
 
 @fs_command("unpin", "alluxio fs unpin /data/lookup")
-@paths_argument
+@paths_argument("PATH")
 @click.pass_obj
 def unpin(invocation: Invocation, words: tuple[str, ...]) -> int:
     """Let a file, or everything below a directory, be evicted again."""
-    arity(words, 1, 1)
 
     async def change(fs: AsyncFileSystem, path: str) -> None:
         await fs.set_attribute(path, pinned=False)
@@ -51,11 +49,10 @@ def unpin(invocation: Invocation, words: tuple[str, ...]) -> int:
     alluxio fs free -f /data/pinned""",
 )
 @click.option("-f", "--force", "forced", is_flag=True, help="Free pinned files too; it unpins them.")
-@paths_argument
+@paths_argument("PATH")
 @click.pass_obj
 def free(invocation: Invocation, words: tuple[str, ...], forced: bool) -> int:
     """Drop the cached copies of a file, or of everything below a directory; the under storage keeps the data."""
-    arity(words, 1, 1)
 
     async def drop(fs: AsyncFileSystem, path: str) -> None:
         await fs.free(path, recursive=True, forced=forced)

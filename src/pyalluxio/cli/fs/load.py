@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from pyalluxio.cli.forms import printable
-from pyalluxio.cli.fs.support import arity, bytes_of, expand, fs_command, is_pattern, own_names, paths_argument, run
+from pyalluxio.cli.fs.support import bytes_of, expand, fs_command, is_pattern, own_names, paths_argument, run
 from pyalluxio.cli.ignored_options import accepted, warn_if_given
 from pyalluxio.errors import AlluxioError, InvalidArgument, ResourceExhausted, Unknown, raise_all
 
@@ -72,7 +72,7 @@ def load_options(function: Callable[..., Any]) -> Callable[..., Any]:
 )
 @click.option("--local", is_flag=True, help="Load everything on the worker of this host.")
 @load_options
-@paths_argument
+@paths_argument("PATH...")
 @click.pass_obj
 def command(invocation: Invocation, /, words: tuple[str, ...], action: str | None, local: bool, **options: Any) -> int:
     """Load the files at and below paths into the cache, and wait until they are there.
@@ -80,7 +80,6 @@ def command(invocation: Invocation, /, words: tuple[str, ...], action: str | Non
     Fails if a file could not be loaded, and names it. The workers continue if the command is interrupted or the
     leading master fails.
     """
-    arity(words, 1, None)
     if not local:
         return _load(invocation, words, action, **options)
     only_json = options.pop("only_json")

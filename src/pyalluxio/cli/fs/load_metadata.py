@@ -38,7 +38,7 @@ POLLING_MS = 10_000
 @click.option("-o", "--option", "operation", type=click.Choice(["load", "get", "cancel"]), default="load", hidden=True)
 @click.option("-id", "group_id", type=click.IntRange(0), help="With -o get or -o cancel: the id that -v2 -a printed.")
 @form_options(has_format=False)
-@paths_argument
+@paths_argument("[PATH...]")
 @click.pass_obj
 def command(
     invocation: Invocation,

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import click
 
 from pyalluxio.cli.forms import TEXT, form_options, listing
-from pyalluxio.cli.fs.support import arity, each, fs_command, paths_argument, run
+from pyalluxio.cli.fs.support import each, fs_command, paths_argument, run
 from pyalluxio.cli.ignored_options import warn_if_given
 
 if TYPE_CHECKING:
@@ -37,7 +37,7 @@ TIMESTAMPS = ("creationTime", "lastAccessTime", "lastModificationTime")
 @click.option("--sort", type=click.Choice(SORT_KEYS), help="Sort by this instead of by path.")
 @click.option("--timestamp", type=click.Choice(TIMESTAMPS), default=TIMESTAMPS[2], help="Which time to print.")
 @form_options()
-@paths_argument
+@paths_argument("PATH...")
 @click.pass_obj
 def command(
     invocation: Invocation,
@@ -54,7 +54,6 @@ def command(
     form: str,
 ) -> int:
     """List files and directories: permissions, owner, group, size or number of children, state, time, cached, path."""
-    arity(words, 1, None)
     if list_dir_as_file:
         warn_if_given("-R", "-r", "--sort", "-m", because="-d lists no content")
     if form != TEXT:

@@ -12,7 +12,7 @@ import click
 
 from pyalluxio import path as paths
 from pyalluxio.cli.forms import TEXT, form_options, printable, show
-from pyalluxio.cli.fs.support import arity, fs_command, paths_argument, run, run_each
+from pyalluxio.cli.fs.support import fs_command, paths_argument, run, run_each
 from pyalluxio.cli.ignored_options import last_values, warn, warn_if_given
 from pyalluxio.errors import InvalidArgument, Unknown
 from pyalluxio.passwords import without_passwords
@@ -114,7 +114,7 @@ def path_of_bucket(uri: str) -> str:
 @mount_options
 @click.option("--remount", is_flag=True, help="Replace a mount point that is there already.")
 @form_options()
-@paths_argument
+@paths_argument("[[PATH] UFS-URI]")
 @click.pass_obj
 def mount(
     invocation: Invocation,
@@ -164,13 +164,12 @@ def mount(
 
 @fs_command("updateMount", "alluxio fs updateMount --readonly /mnt/s3")
 @mount_options
-@paths_argument
+@paths_argument("PATH")
 @click.pass_obj
 def update_mount(
     invocation: Invocation, words: tuple[str, ...], readonly: bool, shared: bool, properties: tuple[str, ...]
 ) -> int:
     """Replace all options of a mount point; options that are not given are off."""
-    arity(words, 1, 1)
     wanted = properties_of(properties)
 
     async def change(fs: AsyncFileSystem, path: str) -> None:
@@ -186,11 +185,10 @@ def update_mount(
 
 
 @fs_command("unmount", "alluxio fs unmount /mnt/s3")
-@paths_argument
+@paths_argument("PATH")
 @click.pass_obj
 def unmount(invocation: Invocation, words: tuple[str, ...]) -> int:
     """Unmount a path; the under storage keeps all data."""
-    arity(words, 1, 1)
 
     async def change(fs: AsyncFileSystem, path: str) -> None:
         await fs.unmount(path)

@@ -8,7 +8,7 @@ import click
 
 from pyalluxio import path as paths
 from pyalluxio.cli.forms import form_options, show
-from pyalluxio.cli.fs.support import arity, fs_command, new_path, paths_argument, recursive_option, run, run_each
+from pyalluxio.cli.fs.support import fs_command, new_path, paths_argument, recursive_option, run, run_each
 from pyalluxio.cli.ignored_options import warn_if_given
 from pyalluxio.client.shown_status import shown_file
 from pyalluxio.errors import InvalidArgument
@@ -19,11 +19,10 @@ if TYPE_CHECKING:
 
 
 @fs_command("mkdir", "alluxio fs mkdir /data /data/2026/11")
-@paths_argument
+@paths_argument("PATH...")
 @click.pass_obj
 def mkdir(invocation: Invocation, words: tuple[str, ...]) -> int:
     """Create directories, and their parents where they are missing."""
-    arity(words, 1, None)
 
     async def work(fs: AsyncFileSystem) -> None:
         for word in words:
@@ -35,11 +34,10 @@ def mkdir(invocation: Invocation, words: tuple[str, ...]) -> int:
 
 
 @fs_command("touch", "alluxio fs touch /data/_SUCCESS")
-@paths_argument
+@paths_argument("PATH")
 @click.pass_obj
 def touch(invocation: Invocation, words: tuple[str, ...]) -> int:
     """Create an empty file in a directory that exists."""
-    arity(words, 1, 1)
 
     async def work(fs: AsyncFileSystem) -> None:
         path = new_path(words[0])
@@ -62,11 +60,10 @@ def touch(invocation: Invocation, words: tuple[str, ...]) -> int:
     help="Move to another mount point: copy this number of files at a time, then delete the source.",
 )
 @form_options(has_format=False)
-@paths_argument
+@paths_argument("SOURCE TARGET")
 @click.pass_obj
 def mv(invocation: Invocation, words: tuple[str, ...], threads: int | None, form: str) -> int:
     """Rename a file or directory. The new name must not exist, not even as a directory to move into."""
-    arity(words, 2, 2)
 
     source, target = paths.parse_own(words[0]), new_path(words[1])
 
@@ -109,7 +106,7 @@ def mv(invocation: Invocation, words: tuple[str, ...], threads: int | None, form
     default=None,
     help="Whether the next access to the parent checks the under storage; with --alluxioOnly.",
 )
-@paths_argument
+@paths_argument("PATH...")
 @click.pass_obj
 def rm(
     invocation: Invocation,
@@ -121,7 +118,6 @@ def rm(
     sync_parent_next_time: bool | None,
 ) -> int:
     """Delete files, and with -R directories with everything in them."""
-    arity(words, 1, None)
     if not alluxio_only:
         warn_if_given("--syncParentNextTime", because="it belongs to --alluxioOnly")
 

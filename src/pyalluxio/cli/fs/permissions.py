@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from pyalluxio.cli.fs.support import arity, fs_command, paths_argument, recursive_option, run_each
+from pyalluxio.cli.fs.support import fs_command, paths_argument, recursive_option, run_each
 from pyalluxio.errors import InvalidArgument
 
 if TYPE_CHECKING:
@@ -24,11 +24,10 @@ NAME = r"[\w][\w.-]*\$?"
     alluxio fs chmod u=rw,g=r /data/part-0""",
 )
 @recursive_option
-@paths_argument
+@paths_argument("MODE PATH")
 @click.pass_obj
 def chmod(invocation: Invocation, words: tuple[str, ...], recursive: bool) -> int:
     """Change permission bits: MODE PATH, the mode in octal digits or as u=rwx,g=rx,o=r."""
-    arity(words, 2, 2)
     mode = parse_mode(words[0])
 
     async def change(fs: AsyncFileSystem, path: str) -> None:
@@ -62,11 +61,10 @@ def parse_mode(text: str) -> int:
     alluxio fs chown -R alice:analysts /data""",
 )
 @recursive_option
-@paths_argument
+@paths_argument("OWNER[:GROUP] PATH")
 @click.pass_obj
 def chown(invocation: Invocation, words: tuple[str, ...], recursive: bool) -> int:
     """Change the owner, and the group: OWNER[:GROUP] PATH."""
-    arity(words, 2, 2)
     match = re.fullmatch(f"({NAME})(?::({NAME}))?", words[0])
     if match is None:
         raise InvalidArgument(f'Failed to parse "{words[0]}" as user or user:group')
@@ -84,11 +82,10 @@ def chown(invocation: Invocation, words: tuple[str, ...], recursive: bool) -> in
 
 @fs_command("chgrp", "alluxio fs chgrp -R analysts /data")
 @recursive_option
-@paths_argument
+@paths_argument("GROUP PATH")
 @click.pass_obj
 def chgrp(invocation: Invocation, words: tuple[str, ...], recursive: bool) -> int:
     """Change the group: GROUP PATH."""
-    arity(words, 2, 2)
     group = words[0]
 
     async def change(fs: AsyncFileSystem, path: str) -> None:

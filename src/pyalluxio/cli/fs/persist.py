@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import click
 
 from pyalluxio.cli.forms import TEXT, form_options, show
-from pyalluxio.cli.fs.support import arity, expand, fs_command, paths_argument, run
+from pyalluxio.cli.fs.support import expand, fs_command, paths_argument, run
 from pyalluxio.cli.progress_bar import Amount, counted, progress_bar
 from pyalluxio.concurrency.parallel import for_each
 from pyalluxio.errors import AlluxioError, PermissionDenied, raise_all
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 )
 @click.option("-w", "--wait", "wait_ms", type=int, default=0, show_default=True, help="Delay before it starts, ms.")
 @form_options(has_format=False)
-@paths_argument
+@paths_argument("PATH...")
 @click.pass_obj
 def command(
     invocation: Invocation, words: tuple[str, ...], parallelism: int, timeout_ms: int, wait_ms: int, form: str
@@ -38,7 +38,6 @@ def command(
     Persisted files that another program has deleted there are written again if they are completely cached. For
     large folders, `alluxio job submit --type persist` is faster, and continues without the command.
     """
-    arity(words, 1, None)
 
     async def work(fs: AsyncFileSystem) -> None:
         from pyalluxio.client.persisting import statuses_at

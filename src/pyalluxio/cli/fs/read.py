@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import click
 
 from pyalluxio.cli.forms import form_options, listing
-from pyalluxio.cli.fs.support import arity, bytes_of, each, fs_command, paths_argument, run, run_each
+from pyalluxio.cli.fs.support import bytes_of, each, fs_command, paths_argument, run, run_each
 from pyalluxio.errors import InvalidArgument
 
 if TYPE_CHECKING:
@@ -26,11 +26,10 @@ count_option = click.option(
     """alluxio fs cat /data/part-0
     alluxio fs cat "/data/part-*" | sort""",
 )
-@paths_argument
+@paths_argument("PATH...")
 @click.pass_obj
 def cat(invocation: Invocation, words: tuple[str, ...]) -> int:
     """Print the content of files."""
-    arity(words, 1, None)
 
     async def show(fs: AsyncFileSystem, path: str) -> None:
         async with await fs.open_file(path) as file:
@@ -47,7 +46,7 @@ def cat(invocation: Invocation, words: tuple[str, ...]) -> int:
     alluxio fs head -c 4KB /data/log""",
 )
 @count_option
-@paths_argument
+@paths_argument("PATH")
 @click.pass_obj
 def head(invocation: Invocation, words: tuple[str, ...], count: str) -> int:
     """Print the first bytes of a file; no newline is added."""
@@ -60,7 +59,7 @@ def head(invocation: Invocation, words: tuple[str, ...], count: str) -> int:
     alluxio fs tail -c 4KB /data/log""",
 )
 @count_option
-@paths_argument
+@paths_argument("PATH")
 @click.pass_obj
 def tail(invocation: Invocation, words: tuple[str, ...], count: str) -> int:
     """Print the last bytes of a file; no newline is added."""
@@ -68,7 +67,6 @@ def tail(invocation: Invocation, words: tuple[str, ...], count: str) -> int:
 
 
 def _show_end(invocation: Invocation, words: tuple[str, ...], count: str, *, at_start: bool) -> int:
-    arity(words, 1, 1)
     wanted = bytes_of(count)
     if wanted <= 0:
         raise InvalidArgument("specified bytes must be > 0")
@@ -83,11 +81,10 @@ def _show_end(invocation: Invocation, words: tuple[str, ...], count: str, *, at_
 
 @fs_command("checksum", "alluxio fs checksum /data/part-0")
 @form_options()
-@paths_argument
+@paths_argument("PATH")
 @click.pass_obj
 def checksum(invocation: Invocation, words: tuple[str, ...], form: str) -> int:
     """Read a file and print the MD5 of its content."""
-    arity(words, 1, 1)
 
     async def work(fs: AsyncFileSystem) -> None:
         async def one(path: str) -> None:

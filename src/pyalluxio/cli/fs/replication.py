@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import click
 
 from pyalluxio.cli.forms import form_options, listing
-from pyalluxio.cli.fs.support import arity, each, fs_command, paths_argument, run
+from pyalluxio.cli.fs.support import each, fs_command, paths_argument, run
 
 if TYPE_CHECKING:
     from pyalluxio.cli.invocation import Invocation
@@ -28,13 +28,12 @@ INVALID = "Invalid values for '--max' and '--min' options"
     "-R", "recursive", is_flag=True, help="Accepted as in 2.9: directories are always changed with all files."
 )
 @form_options(has_format=False)
-@paths_argument
+@paths_argument("PATH")
 @click.pass_obj
 def command(
     invocation: Invocation, words: tuple[str, ...], least: int | None, most: int | None, recursive: bool, form: str
 ) -> int:
     """Set how many copies of each block are kept, for a file or all files below a directory. A minimum pins them."""
-    arity(words, 1, 1)
     if least is None and most is None:
         raise click.UsageError("At least one option of '--max' or '--min' must be specified")
     floor = least or 0

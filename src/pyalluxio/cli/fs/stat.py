@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 @click.option("--path", "path_option", help="The path, as an option.")
 @click.option("--file-id", type=int, help="The id of a file or directory instead of its path.")
 @form_options(has_format=False)
-@paths_argument
+@paths_argument("[PATH...]")
 @click.pass_obj
 def stat(
     invocation: Invocation,
@@ -63,11 +63,10 @@ def stat(
 
 @fs_command("location", "alluxio fs location /data/part-0")
 @form_options()
-@paths_argument
+@paths_argument("PATH")
 @click.pass_obj
 def location(invocation: Invocation, words: tuple[str, ...], form: str) -> int:
     """Print one host for every cached block of a file; a host with two blocks is printed twice."""
-    arity(words, 1, 1)
 
     async def work(fs: AsyncFileSystem) -> None:
         async def one(path: str) -> None:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from functools import wraps
+from itertools import takewhile
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -222,9 +223,15 @@ def _remember_literal(context: click.Context, _: click.Parameter, is_given: bool
     context.meta[_LITERAL] = is_given
 
 
-def paths_argument(function: Callable[..., Any]) -> Callable[..., Any]:
-    """Add the paths of a command, and the option that takes them as they are."""
-    words = click.argument("words", nargs=-1, metavar="PATH...", shell_complete=_complete)
+def paths_argument(usage: str) -> Callable[[Callable[..., Any]], Callable[..., Any]]:
+    """Return the decorator that adds the arguments of a command, and the option that takes its paths as they are.
+
+    usage  such as `PATH [MEDIUM...]`. The help shows it, and it decides how many arguments the command accepts
+    """
+    names = usage.split()
+    minimum = len([*takewhile(lambda name: not name.startswith("["), names)])
+    maximum = None if "..." in usage else len(names)
+    words = click.argument("words", nargs=-1, metavar=usage, shell_complete=_complete)
     literal = click.option(
         "--literal",
         is_flag=True,
@@ -233,10 +240,14 @@ def paths_argument(function: Callable[..., Any]) -> Callable[..., Any]:
         help="Treat * in a path as a normal character.",
     )
 
-    @wraps(function)
-    def with_own_names(*others: Any, words: Sequence[str], **options: Any) -> Any:
-        # `mount` names a storage as such. `test` translates by itself, since its errors have their own exit code.
-        is_exempt = click.get_current_context().command.name in ("mount", "test")
-        return function(*others, words=words if is_exempt else own_names(words), **options)
+    def decorate(function: Callable[..., Any]) -> Callable[..., Any]:
+        @wraps(function)
+        def with_own_names(*others: Any, words: Sequence[str], **options: Any) -> Any:
+            arity(words, minimum, maximum)
+            # `mount` names a storage as such. `test` translates by itself, since its errors have their own exit code.
+            is_exempt = click.get_current_context().command.name in ("mount", "test")
+            return function(*others, words=words if is_exempt else own_names(words), **options)
 
-    return literal(words(with_own_names))
+        return literal(words(with_own_names))
+
+    return decorate

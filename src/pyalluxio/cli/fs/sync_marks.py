@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import click
 
 from pyalluxio.cli.forms import TEXT, form_options, listing
-from pyalluxio.cli.fs.support import arity, each, fs_command, paths_argument, run
+from pyalluxio.cli.fs.support import each, fs_command, paths_argument, run
 from pyalluxio.errors import NotDirectory
 
 if TYPE_CHECKING:
@@ -17,14 +17,13 @@ if TYPE_CHECKING:
 
 @fs_command("needsSync", "alluxio fs needsSync /data/2026")
 @form_options(has_format=False)
-@paths_argument
+@paths_argument("PATH...")
 @click.pass_obj
 def needs_sync(invocation: Invocation, words: tuple[str, ...], form: str) -> int:
     """Make the next access to a path compare it with the under storage, whatever the sync interval is.
 
     The path may be missing in Alluxio, because another program has just written it.
     """
-    arity(words, 1, None)
 
     async def work(fs: AsyncFileSystem) -> None:
         async def mark(path: str) -> None:
@@ -44,14 +43,13 @@ def needs_sync(invocation: Invocation, words: tuple[str, ...], form: str) -> int
     alluxio fs syncDirNextTime false /data/2026""",
 )
 @form_options(has_format=False)
-@paths_argument
+@paths_argument("true|false PATH")
 @click.pass_obj
 def sync_dir_next_time(invocation: Invocation, words: tuple[str, ...], form: str) -> int:
     """Make the next access to a directory compare it with the under storage, or skip that: true|false PATH.
 
     `false` also restarts the sync interval.
     """
-    arity(words, 2, 2)
     choice = words[0].lower()
     if choice not in ("true", "false"):
         raise click.UsageError(f'Expected true or false, not "{words[0]}".')

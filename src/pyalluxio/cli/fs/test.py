@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from pyalluxio.cli.fs.support import arity, fs_command, own_names, paths_argument, run
+from pyalluxio.cli.fs.support import fs_command, own_names, paths_argument, run
 from pyalluxio.errors import AlluxioError, NotFound
 
 if TYPE_CHECKING:
@@ -25,11 +25,10 @@ USAGE = 255
 @click.option("-e", "--exists", "exists", is_flag=True, help="Does it exist?")
 @click.option("-s", "--not-empty", "not_empty", is_flag=True, help="Is there anything in the directory?")
 @click.option("-z", "--zero", "zero", is_flag=True, help="Is it a file of 0 bytes?")
-@paths_argument
+@paths_argument("PATH")
 @click.pass_obj
 def command(invocation: Invocation, /, words: tuple[str, ...], **questions: bool) -> int:
     """Exit with 0 for yes, 1 for no, 3 if there is no such path, 2 if it is unknown, 255 for a mistyped command."""
-    arity(words, 1, 1)
     asked = [question for question, is_asked in questions.items() if is_asked]
     if len(asked) != 1:
         raise click.UsageError("Choose exactly one of -d, -f, -e, -s, -z.")

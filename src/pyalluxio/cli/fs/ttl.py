@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from pyalluxio.cli.fs.support import arity, fs_command, paths_argument, run_each
+from pyalluxio.cli.fs.support import fs_command, paths_argument, run_each
 from pyalluxio.errors import InvalidArgument
 
 if TYPE_CHECKING:
@@ -26,11 +26,10 @@ if TYPE_CHECKING:
     show_default=True,
     help="On expiry, delete the path, or free only its cached copies.",
 )
-@paths_argument
+@paths_argument("PATH TIME")
 @click.pass_obj
 def set_ttl(invocation: Invocation, words: tuple[str, ...], action: str) -> int:
     """Set the TTL of a path: PATH TIME, the time with a unit (ms, s, m, h, d) or in milliseconds."""
-    arity(words, 2, 2)
     ttl_ms = parse_time_ms(words[1])
 
     async def change(fs: AsyncFileSystem, path: str) -> None:
@@ -54,11 +53,10 @@ def parse_time_ms(text: str) -> int:
 
 
 @fs_command("unsetTtl", "alluxio fs unsetTtl /tmp/report")
-@paths_argument
+@paths_argument("PATH")
 @click.pass_obj
 def unset_ttl(invocation: Invocation, words: tuple[str, ...]) -> int:
     """Remove the TTL of a path."""
-    arity(words, 1, 1)
 
     async def change(fs: AsyncFileSystem, path: str) -> None:
         await fs.set_attribute(path, ttl_ms=-1, recursive=True)

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import click
 
 from pyalluxio.cli.forms import TEXT, form_options, listing, show
-from pyalluxio.cli.fs.support import arity, each, fs_command, paths_argument, run
+from pyalluxio.cli.fs.support import each, fs_command, paths_argument, run
 from pyalluxio.cli.ignored_options import warn_if_given
 from pyalluxio.cli.master_calls import ask
 
@@ -40,7 +40,7 @@ if TYPE_CHECKING:
 @click.option("-g", "--by-worker", is_flag=True, help="Show how much each worker holds.")
 @click.option("-m", "--memory", is_flag=True, help="Show how much is in the top tier.")
 @form_options()
-@paths_argument
+@paths_argument("PATH")
 @click.pass_obj
 def du(
     invocation: Invocation,
@@ -53,7 +53,6 @@ def du(
     form: str,
 ) -> int:
     """Show the sizes of files below a path, and how many of the bytes are cached."""
-    arity(words, 1, 1)
     if summarize and max_depth:
         raise click.UsageError(f"-s and --max-depth {max_depth} cannot be combined: give one of them.")
     depth = 0 if summarize else max_depth
@@ -154,11 +153,10 @@ async def folder_totals(top: str, entries: AsyncIterable[FileInfo], depth: int) 
 @fs_command("count", "alluxio fs count -h /data", short_help_option=False)
 @click.option("-h", "--human-readable", is_flag=True, help="Print the bytes as 12.50MB.")
 @form_options()
-@paths_argument
+@paths_argument("PATH")
 @click.pass_obj
 def count(invocation: Invocation, words: tuple[str, ...], human_readable: bool, form: str) -> int:
     """Count the files, the folders and the bytes below a path, which is not counted itself."""
-    arity(words, 1, 1)
     if form != TEXT:
         warn_if_given("-h", because="it applies only to text")
 

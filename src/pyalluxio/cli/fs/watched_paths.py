@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import click
 
 from pyalluxio.cli.forms import TEXT, form_options, listing, printable, show
-from pyalluxio.cli.fs.support import arity, each, fs_command, paths_argument, run
+from pyalluxio.cli.fs.support import each, fs_command, paths_argument, run
 
 if TYPE_CHECKING:
     from pyalluxio.cli.invocation import Invocation
@@ -22,11 +22,10 @@ STATES = {
 
 @fs_command("startSync", "alluxio fs startSync /data/incoming")
 @form_options(has_format=False)
-@paths_argument
+@paths_argument("PATH...")
 @click.pass_obj
 def start(invocation: Invocation, words: tuple[str, ...], form: str) -> int:
     """Keep a path in sync: changes that other programs make in the under storage appear automatically."""
-    arity(words, 1, None)
 
     async def work(fs: AsyncFileSystem) -> None:
         async def begin(path: str) -> None:
@@ -46,11 +45,10 @@ def start(invocation: Invocation, words: tuple[str, ...], form: str) -> int:
 
 @fs_command("stopSync", "alluxio fs stopSync /data/incoming")
 @form_options(has_format=False)
-@paths_argument
+@paths_argument("PATH...")
 @click.pass_obj
 def stop(invocation: Invocation, words: tuple[str, ...], form: str) -> int:
     """Stop keeping a path in sync; its files stay visible."""
-    arity(words, 1, None)
 
     async def work(fs: AsyncFileSystem) -> None:
         async def end(path: str) -> None:

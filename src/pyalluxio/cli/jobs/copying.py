@@ -9,7 +9,7 @@ import click
 
 from pyalluxio import path as paths
 from pyalluxio.cli.forms import form_options
-from pyalluxio.cli.fs.support import arity, fs_command, is_pattern, new_path, paths_argument, run
+from pyalluxio.cli.fs.support import fs_command, is_pattern, new_path, paths_argument, run
 from pyalluxio.cli.ignored_options import accepted, warn_if_given
 from pyalluxio.cli.lazy import HELP_NAMES
 from pyalluxio.errors import InvalidArgument
@@ -57,7 +57,7 @@ overwrite_option = click.option(
 )
 @common_options
 @overwrite_option
-@paths_argument
+@paths_argument("SOURCE TARGET")
 @click.pass_obj
 def distributed_cp(invocation: Invocation, /, words: tuple[str, ...], **options: Any) -> int:
     """Copy a file or folder with the workers. TARGET is the full path of the copy, not its parent folder.
@@ -65,21 +65,19 @@ def distributed_cp(invocation: Invocation, /, words: tuple[str, ...], **options:
     Waits for the result, and fails if a file could not be copied. The copy continues if the command is interrupted or
     the leading master fails.
     """
-    arity(words, 2, 2)
     return _run(invocation, COPY, *words, **options)
 
 
 @fs_command("distributedMv", "alluxio fs distributedMv /ufs-a/2026 /ufs-b/2026")
 @common_options
 @overwrite_option
-@paths_argument
+@paths_argument("SOURCE TARGET")
 @click.pass_obj
 def distributed_mv(invocation: Invocation, /, words: tuple[str, ...], **options: Any) -> int:
     """Move a file or folder with the workers, also to another under storage, and wait for the result.
 
     A file is deleted only after its copy is complete. Files that could not be moved are kept and listed.
     """
-    arity(words, 2, 2)
     return _run(invocation, MOVE, *words, **options)
 
 

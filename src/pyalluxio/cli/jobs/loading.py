@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import click
 
 from pyalluxio.cli import name_lists
-from pyalluxio.cli.fs.support import arity, expand, fs_command, paths_argument, run
+from pyalluxio.cli.fs.support import expand, fs_command, paths_argument, run
 from pyalluxio.cli.ignored_options import accepted
 from pyalluxio.cli.jobs.copying import common_options
 from pyalluxio.errors import InvalidArgument
@@ -49,7 +49,7 @@ FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
 @accepted("--direct-cache", is_flag=True, because="workers always read directly")
 @accepted("--passive-cache", is_flag=True, because="workers always read directly")
 @common_options
-@paths_argument
+@paths_argument("PATH")
 @click.pass_obj
 def command(
     invocation: Invocation,
@@ -73,7 +73,6 @@ def command(
 
     Fails if a file could not be loaded, and names it. `alluxio fs load` has other options, such as a bandwidth limit.
     """
-    arity(words, 1, 1)
     wanted = {
         "hosts": name_lists.both(hosts, host_file),
         "excluded_hosts": name_lists.both(excluded_hosts, excluded_host_file),
