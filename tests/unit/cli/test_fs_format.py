@@ -9,6 +9,7 @@ from collections.abc import Iterator
 import pytest
 
 from pyalluxio.cli.fs import format as fs_format
+from pyalluxio.cli.fs.usage import usage_of
 from pyalluxio.client.file_info import AclEntry, BlockInfo, BlockLocation, FileInfo, MountPoint, WorkerAddress
 
 BASE = tuple(AclEntry(kind, "", bits) for kind, bits in (("user", "rw-"), ("group", "r--"), ("other", "r--")))
@@ -211,3 +212,11 @@ def test_acl_lines() -> None:
         "user:alice:rw-",
         "mask::rw-",
     ]
+
+
+def test_du_counts_a_file_once_and_each_copy_for_its_host() -> None:
+    """Two workers of a host may both have a block. That takes twice the space, but no more of the file is cached."""
+    sibling = BlockLocation(2, ADDRESS._replace(rpc_port=30001), "MEM", "MEM")
+    block = BLOCK._replace(locations=(*BLOCK.locations, sibling))
+    usage = usage_of(FILE._replace(blocks=(block,), in_alluxio_percentage=100))
+    assert (usage.cached, usage.by_worker) == (4053, {"127.0.0.1": 2 * 4053})

@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     metavar="N",
     help="One line for the path, and one for each folder up to N levels below it.",
 )
-@click.option("-g", "--by-worker", is_flag=True, help="Show how much each worker holds.")
+@click.option("-g", "--by-worker", is_flag=True, help="Show how much the workers of each host hold; each copy counts.")
 @click.option("-m", "--memory", is_flag=True, help="Show how much is in the top tier.")
 @form_options()
 @paths_argument("PATH")
@@ -121,7 +121,11 @@ class Usage:
 
 
 def usage_of(file: FileInfo) -> Usage:
-    """Return the usage of one file; the shares in Alluxio and in memory are percentages of its length."""
+    """Return the usage of one file; the shares in Alluxio and in memory are percentages of its length.
+
+    As in 2.9, `by_worker` is the space that the file takes on each host. So it exceeds the file's length where two
+    workers of a host have a copy, as they do after `up --workers` has given the file to another one.
+    """
     by_worker: dict[str, int] = {}
     for block in file.blocks:
         for location in block.locations:
