@@ -46,8 +46,9 @@ def backup(
 ) -> None:
     """Write the whole namespace to one file, without blocking clients.
 
-    DIRECTORY is in the root under storage; its default is alluxio.master.backup.directory. The file has no keys of
-    storages: keep those elsewhere. `journal verify` says which ones a restore needs.
+    DIRECTORY is a URI, or a path in the root under storage. Its default is alluxio.master.backup.directory; in a cache
+    of `up`, that is `backups` in the cache's folder. The file has no keys of storages: keep those elsewhere.
+    `journal verify` says which ones a restore needs.
 
     \b
     Examples:
@@ -70,6 +71,12 @@ def backup(
             f"Backup Entry Count : {status.entryCount}",
         ],
     )
+    if not (path or directory) and status.backupUri.startswith("file://"):
+        click.echo(
+            f"The backup is in a folder on {status.backupHost}, and is lost with it. Copy it to another host, or name "
+            "a bucket, as in `alluxio journal backup s3://BUCKET/backups`.",
+            err=True,
+        )
 
 
 def _save_authority(invocation: Invocation, file: Path) -> None:

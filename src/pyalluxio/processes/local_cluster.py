@@ -5,6 +5,7 @@
     DIR/conf/           client configuration, also for Java clients
     DIR/conf/tls/       the authority and the certificate of a secure cluster
     DIR/ufs/            the root under storage
+    DIR/backups/        backups for which no other place was named
     DIR/run/            process ids and ready files
     DIR/master1/        journal, metastore, logs
     DIR/worker1/        tier, logs
@@ -172,6 +173,7 @@ class LocalCluster:
                     master.address("journal") for master in self.masters
                 ),
                 "alluxio.master.mount.table.root.ufs": str(self.ufs),
+                "alluxio.master.backup.own.directory": str(self.folder / "backups"),
             }
             if "alluxio.master.mount.table.root.ufs" not in self.overrides:  # no other program uses that folder
                 properties["alluxio.master.mount.table.root.option.alluxio.underfs.allow.set.owner.failure"] = "true"

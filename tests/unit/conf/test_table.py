@@ -77,6 +77,7 @@ OWN_KEYS = {
     "alluxio.security.own.user.only",
     "alluxio.master.rpc.addresses.file",
     "alluxio.master.share.folder",
+    "alluxio.master.backup.own.directory",
     "alluxio.up.id",
     "alluxio.proxy.personal.enabled",
     "alluxio.proxy.s3.uploads.folder",

@@ -35,6 +35,8 @@ from pyalluxio.ufs.registry import open as open_ufs
 log = logging.getLogger(__name__)
 
 DIRECTORY = "alluxio.master.backup.directory"
+# It is a property of its own since it differs between hosts, while DIRECTORY must be equal on all masters.
+OWN_DIRECTORY = "alluxio.master.backup.own.directory"
 PART_BYTES = 256 << 10
 # A process without output for this long has failed: it only reads a local file.
 SILENCE_MAX_S = 300.0
@@ -86,7 +88,7 @@ class Backups:
     def begin(self, directory: str = "", *, on_this_host: bool = False) -> Backup:
         """Begin a backup in the background and return it.
 
-        directory      of the root's under storage, or with a scheme; "": `alluxio.master.backup.directory`
+        directory      of the root's under storage, or with a scheme; "": the default one
         on_this_host   write to a directory of this machine instead
 
         Raises:   FailedPrecondition: another backup is running.  InvalidArgument: not a valid directory.
@@ -118,11 +120,11 @@ class Backups:
             await asyncio.wait([self._running])
 
     async def delete_oldest(self, retained: int) -> None:
-        """Delete all but the newest `retained` backups in `alluxio.master.backup.directory`.
+        """Delete all but the newest `retained` backups in the default directory.
 
         Raises:   UfsError.
         """
-        ufs, folder = self._place(self._conf.text(DIRECTORY), False)
+        ufs, folder = self._place("", False)
         try:
             found = [status.name for status in await ufs.list(folder) or () if not status.is_directory]
             backups = sorted(
@@ -138,7 +140,7 @@ class Backups:
 
     def folder_of(self, directory: str, *, on_this_host: bool) -> str:
         """Return the URI of the folder for a backup; arguments as in `begin`. Raises InvalidArgument."""
-        directory = directory or self._conf.text(DIRECTORY)
+        directory = directory or self._default_directory()
         if "://" not in directory and not is_local(directory):
             raise InvalidArgument(f'Invalid folder for a backup: "{directory}". Write /folder, or a URI with a scheme.')
         root = root_mount(self._conf)
@@ -147,6 +149,13 @@ class Backups:
         if is_local(directory):
             return join_uri(split_uri(root.ufs_uri)[0], directory.strip("/"))
         return directory.rstrip("/")
+
+    def _default_directory(self) -> str:
+        """Return the configured directory. In a root that is a folder, its default would be at the machine's top."""
+        own = self._conf.text_or_none(OWN_DIRECTORY)
+        if own and not self._conf.is_set_by_user(DIRECTORY) and is_local(root_mount(self._conf).ufs_uri):
+            return own
+        return self._conf.text(DIRECTORY)
 
     def _place(self, directory: str, on_this_host: bool) -> tuple[Ufs, str]:
         """Return the under storage for the file, and the URI of the folder in it."""

@@ -16,6 +16,7 @@ from pyalluxio.journal.backup import inspect
 from pyalluxio.master.backup.backups import Backups, State
 from pyalluxio.master.backup.daily_backup import DailyBackup, next_time_ms
 from pyalluxio.master.metastore.store import LmdbStore
+from pyalluxio.processes.local_cluster import LocalCluster, Member
 from tests.support.configuration import conf_of
 from tests.support.master.namespace import Namespace
 from tests.support.waiting import until
@@ -53,6 +54,22 @@ class Taking:
             yield self.state
         finally:
             self.is_frozen = False
+
+
+@pytest.mark.parametrize(
+    ("given", "folder"),
+    [
+        ({}, "file://{}/backups"),
+        ({"alluxio.master.backup.directory": "/named"}, "file:///named"),
+        ({"alluxio.master.mount.table.root.ufs": "s3://bucket/root"}, "s3://bucket/alluxio_backups"),
+    ],
+)
+def test_a_local_cluster_keeps_backups_in_its_folder(given: dict[str, str], folder: str, tmp_path: Path) -> None:
+    """They would go to the top of the machine, where only root may write, and all its clusters would mix theirs."""
+    member = Member("master1", "master", {"rpc": 19998, "web": 19999, "journal": 19200})
+    conf = conf_of(LocalCluster(tmp_path, [member], given).properties_of(member), role="master")
+    backups = Backups(conf, Taking(tmp_path).frozen, lambda: NOW_MS)
+    assert backups.folder_of("", on_this_host=False) == folder.format(tmp_path)
 
 
 async def test_a_backup_appears_whole_with_its_mark(tmp_path: Path) -> None:
