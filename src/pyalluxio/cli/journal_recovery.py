@@ -84,13 +84,16 @@ def restore(
     folder: Path | None,
     yes: bool,
 ) -> None:
-    """Start a shared cache from a backup, on an empty host or on one of its stopped masters.
+    """Start a cache of `up` from a backup.
 
-    This host becomes its only master; the command refuses while another one answers. With the authority, the old hosts
-    can come back with their data. For an installation by hand, use `process start --journal-backup-file`.
+    A private cache is restored in its own folder, after `alluxio down`. A shared one is restored on an empty host or on
+    one of its stopped masters. This host becomes its only master; the command refuses while another one answers. With
+    the authority, the old hosts can come back with their data. For an installation by hand, use
+    `process start --journal-backup-file`.
 
     \b
-    Example:
+    Examples:
+      alluxio journal restore ~/.local/state/pyalluxio/up/backups/alluxio-backup-2026-12-17-1797542361239.gz
       alluxio journal restore s3://lake/backups/alluxio-backup-2026-12-17-1797542361239.gz --authority lake.authority
     """
     interruptions.guard()
@@ -101,7 +104,12 @@ def restore(
         checks = installation.with_overrides({} if saved is None else saved.properties)
         with asyncio.run(opened(source, checks)) as file:
             backup = inspect(file, source)
-        recovery.check_backup(backup, saved)
+        before = HostCache.at(folder, report)
+        is_private = before.cluster is not None and before.share is None
+        if is_private:
+            recovery.check_private_backup(before, backup, saved)
+        else:
+            recovery.check_backup(backup, saved)
         with HostCache.locked(folder, report) as cache, _removed_on_failure(cache):
             has_authority = saved is not None or cache.cluster is not None
             if cache.cluster is None:
@@ -109,7 +117,8 @@ def restore(
             elif host is not None and cache.share is not None and host.lower() != cache.share.host:
                 raise FailedPrecondition(f"This master is {cache.share.host}: leave out --host, or use another --dir.")
             recovery.require_restorable(cache, saved)
-            report("\n".join(map(printable, _consequences(source, backup, has_authority=has_authority))))
+            for_hosts = () if is_private else _consequences_for_hosts(backup, has_authority=has_authority)
+            report("\n".join(map(printable, [*_consequences(source), *for_hosts])))
             if not yes:
                 require_consent("Restore it?")
             recovery.restore(cache, source, backup)
@@ -129,18 +138,23 @@ def _folder_for(invocation: Invocation, named: Path | None, saved: AuthorityFile
         raise FailedPrecondition(
             "Nothing was changed: this host is not a master of a shared cache. Name its authority with --authority; "
             f"or, if that is lost, a folder such as `--dir {host_cache.standard_folder()}`. An installation by hand is "
-            "restored by `alluxio process start masters --journal-backup-file BACKUP`."
+            "restored by `alluxio process start masters --journal-backup-file BACKUP`. A private cache is restored "
+            "only in its own folder; if that is lost, `alluxio up STORAGE` begins anew with the stored files."
         )
     return host_cache.default_folder()
 
 
-def _consequences(source: str, backup: Summary, *, has_authority: bool) -> Iterator[str]:
+def _consequences(source: str) -> Iterator[str]:
     """Yield what the user must know before confirming."""
     time_ms = taken_ms(source.rpartition("/")[2])
     yield f"The cache returns to the time of this backup{'' if time_ms is None else f', {utc(time_ms)}'}:"
-    yield "  - later files are lost unless their storage has them, and workers delete their blocks;"
+    yield "  - later files are lost unless their storage has them, and workers delete their blocks."
+
+
+def _consequences_for_hosts(backup: Summary, *, has_authority: bool) -> Iterator[str]:
+    """Yield the further consequences in a shared cache."""
     if not has_authority:
-        yield "  - without --authority the old hosts are shut out, and nothing stops the old masters: do that yourself;"
+        yield "  - without --authority the old hosts are shut out, and nothing stops the old masters: do that yourself."
     yield f"  - hosts and tokens that were revoked since then are valid again. {_REVOKE_AGAIN} since then."
     tokens = [each for each in backup.tokens if each.expires_ms > time.time() * 1000]
     yield "These tokens will be valid:" if tokens else "The backup has no valid token."

@@ -8,6 +8,7 @@ import json
 import os
 import re
 import shlex
+import shutil
 import signal
 import socket
 import sys
@@ -345,6 +346,27 @@ def test_credentials(user: User, s3: S3Server, service: OddService, bucket: str)
     assert "Restarting the cache with the credentials of this shell" in user.up()
     assert put(user, f"{bucket}/new") == 200
     assert user.pids()["proxy"] == proxy
+
+
+def test_a_backup_stays_with_its_cache_and_restores_it(user: User, service: OddService, bucket: str) -> None:
+    """A lost journal would take the pins, and the files that only the cache has, although their blocks are there."""
+    user.up(f"s3://{bucket}")
+    (user.home / "draft").write_text("only here")
+    user.alluxio("fs", "copyFromLocal", f"-D{WRITE_TYPE}=MUST_CACHE", user.home / "draft", f"/{bucket}/draft")
+    assert get(user, f"{bucket}/shop/2026/may orders.csv") == TABLE
+    printed = user.alluxio("journal", "backup")
+    (backup,) = (user.folder / "backups").glob("*.gz")
+    assert f"file://{backup}" in printed and "Copy it to another host" in printed
+    assert put(user, f"{bucket}/later") == 200
+    assert "First run `alluxio down`." in user.alluxio("journal", "restore", backup, "--yes", code=1)
+
+    user.alluxio("down")
+    shutil.rmtree(user.folder / "master1/journal")
+    assert "The cache runs" in user.alluxio("journal", "restore", f"file://{backup}", "--yes")
+    assert (get(user, f"{bucket}/draft"), get(user, f"{bucket}/later")) == (b"only here", b"new")
+    assert get(user, f"{bucket}/shop/2026/may orders.csv") == TABLE
+    ranges = [each.headers.get("range") for each in service.seen(is_download)]
+    assert len(ranges) - ranges.count("bytes=0-0") == 1, f"each start reads a byte, and the rest is cached: {ranges}"
 
 
 @pytest.mark.full

@@ -27,6 +27,7 @@ from pyalluxio.master.metastore.durable_state import DurableState
 from pyalluxio.master.ops import cache_settings
 from pyalluxio.master.state.backup import entries_of
 from pyalluxio.master.state.tx import REVOKED_CERTIFICATES
+from pyalluxio.processes import local_cluster
 from pyalluxio.processes.master.recovery_service import SERVICE, OwnRecovery, RecoveryService
 from pyalluxio.processes.setup import node_certificate
 from pyalluxio.processes.setup.authority import Authority
@@ -34,6 +35,7 @@ from pyalluxio.processes.share import host_certificate, live_settings, settings
 from pyalluxio.processes.share.authority_file import AuthorityFile
 from pyalluxio.processes.share.recovery_record import RecoveryRecord
 from pyalluxio.processes.up import recovery
+from pyalluxio.processes.up.host_cache import HostCache
 from pyalluxio.raft.messages import Configuration, LogPosition, Peer
 from pyalluxio.wire.auth.tls import Tls
 from pyalluxio.wire.client.channel import ChannelOptions
@@ -162,6 +164,19 @@ def test_a_backup_of_another_cache_or_with_folders_is_refused() -> None:
         recovery.check_backup(Summary(cluster_id="other", root_owner="ann", mount_uris=["s3://lake/"]), SAVED)
     with pytest.raises(InvalidArgument, match="not from a shared cache"):
         recovery.check_backup(Summary(cluster_id="cluster", root_owner="ann", mount_uris=["/etc"]), SAVED)
+
+
+def test_a_private_cache_takes_only_its_own_backups(tmp_path: Path) -> None:
+    """Its workers would refuse the masters of an earlier cache in that folder, and it would no longer start."""
+    cache = HostCache(tmp_path, print, cluster=local_cluster.make(tmp_path, 1, 1, {}, lambda moved: None))
+    cache.existing.write()
+    (blocks := tmp_path / "worker1/tier/alluxioworker").mkdir(parents=True)
+    (blocks / ".worker").write_text('{"workerId": 1, "clusterId": "cluster", "directories": {}}')
+    own = [str(cache.uploads), "s3://lake/"]
+    recovery.check_private_backup(cache, Summary(cluster_id="cluster", mount_uris=own), None)
+    for cluster_id, uris, saved in (("earlier", own, None), ("cluster", ["s3://lake/"], None), ("cluster", own, SAVED)):
+        with pytest.raises(InvalidArgument, match="only its own backups"):
+            recovery.check_private_backup(cache, Summary(cluster_id=cluster_id, mount_uris=uris), saved)
 
 
 async def test_the_settings_are_journaled_and_in_backups() -> None:

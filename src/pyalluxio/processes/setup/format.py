@@ -125,6 +125,13 @@ def _master_folders(conf: Configuration) -> list[Path]:
     return [Path(conf.text("alluxio.master.journal.folder")), Path(conf.text("alluxio.master.metastore.dir"))]
 
 
+def clusters_of_worker(conf: Configuration) -> set[str]:
+    """Return the ids of the clusters that a worker's directories belong to."""
+    from pyalluxio.worker.disk.identity import cluster_of  # late: it imports most of a worker
+
+    return set(filter(None, map(cluster_of, _worker_folders(conf))))
+
+
 def _worker_folders(conf: Configuration) -> list[Path]:
     data = conf.text("alluxio.worker.data.folder").strip("/")
     levels = range(conf.integer("alluxio.worker.tieredstore.levels"))

@@ -315,6 +315,11 @@ class HostCache:
         return None if self.cluster is None else self.cluster.share
 
     @property
+    def uploads(self) -> Path:
+        """The storage in which a private cache keeps the parts of multipart uploads."""
+        return self.folder / "uploads"
+
+    @property
     def port(self) -> int:
         """That of the S3 endpoint."""
         return int(self.properties.get(PROXY_PORT, STANDARD_PORT))
@@ -529,9 +534,9 @@ class HostCache:
         Raises:   FailedPrecondition: another storage has that name.
         """
         if self.existing.masters and f"/{BOOKKEEPING}" not in await fs.mount_table(check_ufs=False):
-            make_folder(self.folder / "uploads")
+            make_folder(self.uploads)
             # The hosts of a shared cache have no common folder, so parts stay in its workers.
-            uploads = f"{nowhere.SCHEME}://uploads/" if self.share else str(self.folder / "uploads")
+            uploads = f"{nowhere.SCHEME}://uploads/" if self.share else str(self.uploads)
             await fs.mount(f"/{BOOKKEEPING}", uploads)
         if plan is None:
             return

@@ -2,7 +2,8 @@
 
 Both make a new quorum of one. Neither begins while another master answers, and both leave a record that stops the old
 masters if they return (`share/recovery_record.py`). The authority stays the same, so workers and clients need nothing
-new. The caller holds the folder's lock, and starts the host afterwards.
+new. A private cache has only one master, and is restored in its own folder. The caller holds the folder's lock, and
+starts the host afterwards.
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ import asyncio
 import contextlib
 import shutil
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
 from pyalluxio.client.admin.quorum import QuorumAdministration
@@ -29,6 +30,7 @@ from pyalluxio.processes import local_cluster
 from pyalluxio.processes.local import proc, starting
 from pyalluxio.processes.local_cluster import LocalCluster
 from pyalluxio.processes.setup import force_quorum, node_certificate
+from pyalluxio.processes.setup import format as formatting
 from pyalluxio.processes.setup.authority import Authority
 from pyalluxio.processes.setup.secure_files import AUTHORITY, CA_FILE, CA_KEY_FILE, write_file
 from pyalluxio.processes.share import host_certificate, settings
@@ -42,6 +44,7 @@ from pyalluxio.ufs import registry
 FORMER_JOURNAL, RESTORED_JOURNAL = "former-journal", "restored-journal"
 ANSWER_TIMEOUT_S = 5.0
 RESTORE_TIMEOUT_S = 4 * 3600.0
+_IF_FOLDER_IS_LOST = "If a private cache has lost its folder, `alluxio up STORAGE` begins anew with the stored files."
 
 
 def other_masters(cache: HostCache) -> list[str]:
@@ -182,8 +185,23 @@ def check_backup(backup: Summary, saved: AuthorityFile | None) -> None:
         )
     if any(map(registry.is_folder, backup.mount_uris)) or not (backup.root_owner and backup.mount_uris):
         raise InvalidArgument(
-            "This backup is not from a shared cache, which mounts only buckets and HDFS. Restore it with `alluxio "
-            "process start --journal-backup-file`."
+            "This backup is not from a shared cache, which mounts only buckets and HDFS. That of a private cache needs "
+            f"the cache's folder, which --dir names. {_IF_FOLDER_IS_LOST} An installation by hand is restored with "
+            "`alluxio process start --journal-backup-file`."
+        )
+
+
+def check_private_backup(cache: HostCache, backup: Summary, saved: AuthorityFile | None) -> None:
+    """Raise InvalidArgument unless a backup is from this private cache. Its workers would refuse any other cluster."""
+    cluster = cache.existing
+    clusters = {
+        one for each in cluster.workers for one in formatting.clusters_of_worker(cluster.configuration_of(each))
+    }
+    is_own = str(cache.uploads) in backup.mount_uris and clusters <= {backup.cluster_id}
+    if saved is not None or not is_own:
+        raise InvalidArgument(
+            f"Nothing was changed: {cache.folder} is a private cache, which takes only its own backups, without "
+            f"--authority. For a shared cache, name an empty folder with --dir. {_IF_FOLDER_IS_LOST}"
         )
 
 
@@ -220,39 +238,41 @@ def _renew_certificate(cache: HostCache, backup: Summary) -> None:
 
 def require_restorable(cache: HostCache, saved: AuthorityFile | None) -> None:
     """Raise FailedPrecondition unless this is a stopped master of that authority, and no other master answers."""
-    if cache.share is None or cache.share.role != MASTER:
-        what = "a private cache" if cache.share is None else f"a {cache.share.role} of a shared cache"
-        raise FailedPrecondition(f"{cache.folder} is {what}: restore on a master or an empty host, or use --dir.")
+    if cache.share is not None and cache.share.role != MASTER:
+        raise FailedPrecondition(
+            f"{cache.folder} is a {cache.share.role} of a shared cache: restore on a master or an empty host, or use "
+            "--dir."
+        )
     if saved is not None and saved.certificate != _signer(cache).pem:
         raise FailedPrecondition(f"{cache.folder} is a master of another cache: name an empty folder with --dir.")
     if cache.running():
-        raise FailedPrecondition("Nothing was changed: this host runs. First run `alluxio down` on every master.")
+        where = "" if cache.share is None else " on every master"
+        raise FailedPrecondition(f"Nothing was changed: this host runs. First run `alluxio down`{where}.")
     otherwise = (
         "`alluxio journal force-quorum` there loses less than a backup. To restore anyway, first run `alluxio down "
         "--force` on every master."
     )
     _require_silent(cache.existing, other_masters(cache), otherwise)
-    for port in shared_cluster.ports_of(cache.existing.masters):
-        if not proc.is_free(settings.ALL_ADDRESSES, port):
+    if cache.share is None:  # a single master does not listen on the journal's port
+        address, ports = local_cluster.HOST, [cache.existing.masters[0].ports["rpc"]]
+    else:
+        address, ports = settings.ALL_ADDRESSES, shared_cluster.ports_of(cache.existing.masters)
+    for port in ports:
+        if not proc.is_free(address, port):
             raise FailedPrecondition(f"The master needs port {port}, which {proc.holder_of(port)} has: stop that.")
 
 
 def restore(cache: HostCache, source: str, backup: Summary) -> None:
     """Give the stopped master a journal from a backup. Its own journal is only put aside when that is complete."""
-    assert cache.share is not None
-    cluster, master = cache.existing, cache.existing.masters[0]
-    home, masters_file = _journal(cache).parent, cache.folder / MASTERS_FILE
-    new, known = home / RESTORED_JOURNAL, masters_in(str(masters_file))
+    home = _journal(cache).parent
+    new = home / RESTORED_JOURNAL
     shutil.rmtree(new, ignore_errors=True)
     format_journal(new / "journal")
-    _record(cache, new / "journal", other_masters(cache))
-    cache.share.user = backup.root_owner
     try:
-        settings.write_masters(masters_file, [master.address("rpc")])
-        _fill(cache, source, new)
+        with _as_only_master(cache, new / "journal", backup):
+            _fill(cache, source, new)
     except BaseException:
-        with starting.without_interruptions(), contextlib.suppress(AlluxioError):
-            settings.write_masters(masters_file, known)
+        with starting.without_interruptions():
             shutil.rmtree(new, ignore_errors=True)
         raise
     with starting.without_interruptions():
@@ -262,9 +282,29 @@ def restore(cache: HostCache, source: str, backup: Summary) -> None:
         for name in ("metastore", "journal"):
             (new / name).rename(home / name)
         new.rmdir()
-        _renew_certificate(cache, backup)
-        cluster.write()
+        if cache.share is not None:
+            _renew_certificate(cache, backup)
+        cache.existing.write()
         cache.save()
+
+
+@contextlib.contextmanager
+def _as_only_master(cache: HostCache, journal: Path, backup: Summary) -> Iterator[None]:
+    """Leave the other masters of a shared cache out of a new journal. If the block fails, they are listed again."""
+    if cache.share is None:
+        yield
+        return
+    masters_file = cache.folder / MASTERS_FILE
+    known = masters_in(str(masters_file))
+    _record(cache, journal, other_masters(cache))
+    cache.share.user = backup.root_owner
+    try:
+        settings.write_masters(masters_file, [cache.existing.masters[0].address("rpc")])
+        yield
+    except BaseException:
+        with starting.without_interruptions(), contextlib.suppress(AlluxioError):
+            settings.write_masters(masters_file, known)
+        raise
 
 
 def _fill(cache: HostCache, source: str, folder: Path) -> None:

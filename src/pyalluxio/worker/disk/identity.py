@@ -110,6 +110,13 @@ class Identity:
         return json.dumps(facts, indent=1)
 
 
+def cluster_of(folder: Path) -> str:
+    """Return the id of the cluster that a storage directory belongs to; "" if that is unknown."""
+    stored = Identity(())
+    stored._read(folder / IDENTITY_FILE)
+    return stored.cluster_id
+
+
 def are_missing(directories: Sequence[TierDirectory]) -> bool:
     """Return whether no worker has created any of the directories yet. Raises OSError if a disk fails."""
     for directory in directories:
