@@ -19,8 +19,8 @@ import pytest
 from pyalluxio.client import FileSystem
 from pyalluxio.processes.up import orphans
 from tests.support import large_host, strangers
-from tests.support.e2e.older_program import source_of
 from tests.support.e2e.launching import PATIENT
+from tests.support.e2e.older_program import source_of
 from tests.support.e2e.up import PROGRAM, TIMEOUT_S, User, user_in
 from tests.support.hosts.sharing import FOLDER, PORTS, lake_server, token_in
 from tests.support.hosts.users import site_before
