@@ -98,6 +98,7 @@ def test_programs_that_few_seeds_have(cache: site.Site) -> None:
         Program(
             "bucket", [*ended_folder, Step(OTHER, "write", "b", number=4), Step("endpoint", "stat", "b", number=5)]
         ),
+        generate(3798719039),
         Program("folder", [*two_names, Step("endpoint", "write", "a", size=5, number=4, options=("if_match",))]),
     ]
     assert [str(each) for result in running.run_all(cache, programs) for each in result.findings] == []

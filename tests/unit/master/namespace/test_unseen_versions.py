@@ -189,6 +189,19 @@ async def test_a_folder_that_a_deleted_object_has_hidden_is_found() -> None:
         assert await length(master, "/a/below") == bucket.objects["a/below"].length_bytes
 
 
+@pytest.mark.parametrize("with_ids", [False, True])
+@pytest.mark.parametrize("is_renamed", [False, True])
+async def test_such_a_folder_is_in_the_next_listing(is_renamed: bool, with_ids: bool) -> None:
+    """A second `rm -r` found the folder empty, and still could not remove it."""
+    bucket = MemoryBucket(["d/a", "d/a/below", "d/b"])
+    async with bucket.disk().master() as master:
+        assert await master.names("/d", withoutIds=not with_ids) == ["/d/a", "/d/b"]
+        await (master.rename("/d/a", "/moved") if is_renamed else master.delete("/d/a"))
+        assert await master.names("/d", withoutIds=not with_ids) == ["/d/a", "/d/b"]
+        await master.delete("/d/a/below")
+        assert "d/a/below" not in bucket.objects
+
+
 @pytest.mark.parametrize("waited_ms", [2000, HOUR_MS])
 async def test_reading_tags_shows_no_version(waited_ms: int) -> None:
     """GET, GetObjectTagging and DELETE destroyed a version that only the request for the tags had found."""

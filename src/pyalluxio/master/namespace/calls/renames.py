@@ -86,6 +86,7 @@ async def rename(
                 "its under storage does not have it yet. Close it first."
             ) from error
     metadata.moved(request.path, request.new_path, is_known_version=bool(is_known_version))
+    hidden_marks.uncover(master, request.path)
     await metadata.stale.follow(request.path, request.new_path)
     await hidden_marks.follow(master, request.path, request.new_path)
     with suppress(NotLeader), master.view() as context:

@@ -28,6 +28,7 @@ from pyalluxio.master.namespace.freshness.max_ages import REUSE_S
 from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.freshness.sync_times import END, NEVER_S
 from pyalluxio.master.namespace.operations import FileSystemMaster
+from pyalluxio.master.namespace.sync import hidden_marks
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata, Wanted
 from pyalluxio.master.ops import delete, older_version
 from pyalluxio.master.ops.context import OpContext, ReadContext
@@ -109,6 +110,7 @@ class UnseenVersions:
             self._forget_replaced(request)
             raise
         self._forget_replaced(request)
+        hidden_marks.uncover(self._master, request.path)
 
     def _forget_replaced(self, request: DeleteRequest) -> None:
         replaced = self._metadata.replaced

@@ -14,7 +14,7 @@ from pyalluxio import path as paths
 from pyalluxio.errors import DiskFull, NotLeader
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.ops import hidden_keys
-from pyalluxio.master.ops.context import OpContext
+from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.state.mount_table import MountInfo
 from pyalluxio.ufs import key_marks
 from pyalluxio.ufs.interface import TreePage, Ufs
@@ -71,6 +71,19 @@ async def add_listed(master: FileSystemMaster, ufs: Ufs, directory: str, after: 
 
 def _may_follow_twin(name: str, after: str) -> bool:
     return name <= after < f"{name}/"
+
+
+def has_twin(context: ReadContext, path: str) -> bool:
+    """Return whether a listing has found both an object and a folder at a path, and so has left out one of them."""
+    mount = context.mounts.mount_of(path)
+    return f"{paths.relative(path, mount.path)}/" in hidden_keys.marks_in(context, mount)
+
+
+def uncover(master: FileSystemMaster, path: str) -> None:
+    """Have the next listing show what a path has hidden, which was deleted or renamed."""
+    with suppress(NotLeader), master.view() as context:
+        if has_twin(context, path):
+            master.freshness.forget(path)
 
 
 async def follow(master: FileSystemMaster, source: str, target: str) -> None:

@@ -28,6 +28,7 @@ from pyalluxio.master.namespace.calls import empty_prefixes
 from pyalluxio.master.namespace.freshness.max_ages import Ages
 from pyalluxio.master.namespace.freshness.sync_times import END, NEVER_S
 from pyalluxio.master.namespace.operations import FileSystemMaster
+from pyalluxio.master.namespace.sync import hidden_marks
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata, Wanted
 from pyalluxio.master.ops import checks, load_metadata, owned_changes, watches
 from pyalluxio.master.ops.context import OpContext, ReadContext
@@ -249,7 +250,8 @@ class ChangeService:
         except InvalidPath:
             return None
         now_s = self._master.clock.monotonic_s()
-        if change.isDeletion and change.outcome == pb.DONE and len(found.missing) == 1:
+        is_removed = change.isDeletion and change.outcome == pb.DONE and len(found.missing) == 1
+        if is_removed and not hidden_marks.has_twin(context, path):
             metadata.times.removed(path, now_s, is_directory=False)  # so `rm -r` goes on with its listing
         else:
             metadata.times.changed_by_worker(found.path_of(min(len(found.inodes), len(found.names))), now_s)
