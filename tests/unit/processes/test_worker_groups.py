@@ -12,7 +12,7 @@ from pyalluxio.client import worker_groups
 from pyalluxio.client.file_info import WorkerAddress, WorkerInfo
 from pyalluxio.errors import InvalidArgument
 from pyalluxio.processes import local_cluster
-from pyalluxio.processes.local.worker_shares import PROCESSES, UPLOAD_MEMORY
+from pyalluxio.processes.local.worker_shares import PROCESSES, UPLOAD_MEMORY, workers_beside
 from pyalluxio.processes.up import fitting, sizes
 from pyalluxio.processes.up.host_cache import HostCache
 from pyalluxio.processes.up.sizes import GB, MB, QUOTA
@@ -70,7 +70,7 @@ def test_a_large_cluster_gets_one_worker_for_a_host() -> None:
     """A hundred hosts with 16 each would be too many for the leader, and for each process of a job."""
     counts: list[int] = []
     for _ in range(100):
-        counts.append(min(12, sizes.workers_beside(sum(counts))))
+        counts.append(min(12, workers_beside(sum(counts))))
     assert counts == [12] * 10 + [8] + [1] * 89
 
 

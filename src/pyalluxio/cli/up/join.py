@@ -31,7 +31,7 @@ from pyalluxio.conf import text_file
 from pyalluxio.conf.addresses import split
 from pyalluxio.errors import AlluxioError, FailedPrecondition, InvalidArgument
 from pyalluxio.processes import local_cluster
-from pyalluxio.processes.local import folder_claim, starting
+from pyalluxio.processes.local import folder_claim, starting, worker_shares
 from pyalluxio.processes.local_cluster import LocalCluster
 from pyalluxio.processes.setup import node_certificate
 from pyalluxio.processes.setup.secure_files import AUTHORITY, CA_FILE, CA_KEY_FILE, write_file
@@ -45,7 +45,6 @@ from pyalluxio.processes.up import (
     host_cache,
     reenrollment,
     shared_cluster,
-    sizes,
     systemd,
 )
 from pyalluxio.processes.up import storage as storages
@@ -250,7 +249,7 @@ def _checked_host(
             write_file(tls / AUTHORITY / CA_FILE, contact.authority_pem.encode(), folder_mode=0o700)
             write_file(tls / AUTHORITY / CA_KEY_FILE, reply.authority_key.encode(), mode=0o600)
     configuration = conf.Configuration().with_overrides(cluster.client_properties())
-    count = sizes.workers_beside(asyncio.run(_check_others(cache, configuration, share, rpc_port)))
+    count = worker_shares.workers_beside(asyncio.run(_check_others(cache, configuration, share, rpc_port)))
     if is_automatic and count < len(cluster.workers):
         report(f"This host runs {count} worker(s), since jobs start more slowly with each further one in the cache.")
         cluster.set_group(count)

@@ -47,8 +47,13 @@ def fit(cache: HostCache, size_bytes: int | None, workers: Workers, given: Mappi
     smallest_bytes = min(map(min, directories.values()), default=0)
     if before is not None and (workers is None or not before):  # a client never gets any
         count = before
+    elif isinstance(workers, int):
+        count = workers
     else:
-        count = workers if isinstance(workers, int) else sizes.worker_count(room, smallest_bytes)
+        in_memory_bytes = sum(directories.get(sizes.QUOTA, ())) if room.is_in_memory else 0
+        count = worker_shares.worker_count(
+            room.cpus, room.memory_bytes, directory_bytes=smallest_bytes, in_memory_bytes=in_memory_bytes
+        )
     sizes.require_room_for(count, smallest_bytes)
     former = sizes.properties(room, before or 1)
     properties = {
