@@ -42,7 +42,7 @@ ENV PYALLUXIO_LOG_TO_STDOUT=1
 USER 1000:1000
 WORKDIR /var/lib/alluxio
 VOLUME /var/lib/alluxio
-EXPOSE 19200 19998 19999 20001 29999 30000 39999
+EXPOSE 19200 19998 19999 20001 29999-30030 39999
 HEALTHCHECK --interval=10s --timeout=8s --start-period=60s CMD ["python", "-P", "-m", "pyalluxio.processes.container_health"]
 # Process 1 ignores SIGTERM until it has installed a handler, and has to reap orphans. tini does both from the start.
 ENTRYPOINT ["tini", "--", "alluxio"]

@@ -28,7 +28,7 @@ from pyalluxio.master.rpc.files.hidden_key_service import HiddenKeyService
 from pyalluxio.master.rpc.jobs import job_service
 from pyalluxio.master.rpc.security import auth_service, grant_service
 from pyalluxio.processes import process_service
-from pyalluxio.processes.master import recovery_service
+from pyalluxio.processes.master import group_service, recovery_service
 from pyalluxio.processes.master.join_service import JoinService
 from pyalluxio.processes.share import settings as share
 from pyalluxio.wire import hidden_keys, holds, leases, sessions
@@ -75,6 +75,7 @@ SERVED: dict[str, tuple[str, type]] = {
     quota_service.WORKER_SERVICE: ("the leading master", quota_service.ShareService),
     fetched_object_service.SERVICE: ("the leading master", fetched_object_service.FetchedObjectService),
     storage_limit_service.SERVICE: ("the leading master", storage_limit_service.StorageLimitService),
+    group_service.SERVICE: ("the leading master", group_service.GroupService),
     worker_service.BLOCK_LINKS: ("workers", worker_service.BlockWorkerService),
     worker_service.SMALL_BLOCKS: ("workers", worker_service.BlockWorkerService),
     FIRST_READS: ("workers", first_reads.FirstReadService),

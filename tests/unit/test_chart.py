@@ -10,6 +10,7 @@ import pytest
 
 from pyalluxio import __version__
 from pyalluxio.conf import validate
+from pyalluxio.processes.setup import group_layout
 from pyalluxio.web.pages import own_names
 from pyalluxio.worker.disk.tier_config import tier_directories
 from tests.peer import helm
@@ -150,6 +151,17 @@ def test_every_port_that_a_process_opens_is_declared(least: dict[str, Manifest],
         settings = configuration(least, f"alluxio-{role}", tmp_path)
         keys = [f"alluxio.{name}.port" for name in (*names, f"{role}.rpc", f"{role}.rpc.direct", f"{role}.web")]
         assert sorted(map(settings.integer, keys)) == sorted(declared_ports(least, role).values())
+
+
+def test_a_large_pod_needs_no_further_values(least: dict[str, Manifest], tmp_path: Path) -> None:
+    """Its further workers have ports that are not declared, and files of their own that a stop must not lose."""
+    settings = configuration(least, "alluxio-worker", tmp_path)
+    assert group_layout.size_max(settings) == 16
+    assert (group_layout.ports_of(settings, 2), group_layout.ports_of(settings, 16)) == ((30001, 30002), (30029, 30030))
+    assert least["Service/alluxio-worker"]["spec"]["clusterIP"] == "None"
+    assert ["ports" in rule for rule in least["NetworkPolicy/alluxio-clients"]["spec"]["ingress"]] == [False]
+    (container,) = least["StatefulSet/alluxio-worker"]["spec"]["template"]["spec"]["containers"]
+    assert container["lifecycle"]["preStop"]["exec"]["command"][-3:] == ["remove-worker", "--own", "--wait=300s"]
 
 
 def test_only_the_own_namespace_is_admitted_by_default(least: dict[str, Manifest]) -> None:

@@ -45,6 +45,26 @@ def text_of(numbers: Numbers) -> str:
     return "".join(_lines(numbers))
 
 
+def merged(texts: Mapping[str, str], label: str) -> str:
+    """Return the texts of several processes as one; the samples of each get its key as the value of a label.
+
+    Prometheus requires all samples of a metric to follow its comments, which may appear only once.
+    """
+    families: dict[str, tuple[dict[str, None], list[str]]] = {}
+    for key, text in texts.items():
+        added = _labels([label], [key])
+        samples: list[str] = []
+        for line in filter(None, text.split("\n")):
+            if line.startswith("#"):
+                comments, samples = families.setdefault(line.split(" ", 3)[2], ({}, []))
+                comments[line] = None
+            elif "{" in line:
+                samples.append(line.replace("{", f"{{{added},", 1))
+            else:
+                samples.append(line.replace(" ", f"{{{added}}} ", 1))
+    return "".join(f"{line}\n" for comments, samples in families.values() for line in (*comments, *samples))
+
+
 def _lines(numbers: Numbers) -> Iterator[str]:
     for name, value in sorted({**numbers.gauges, **numbers.counters}.items()):
         yield f"{_head(name, 'gauge')}{_plain(name)} {value}\n"

@@ -198,9 +198,11 @@ class LocalCluster:
         return properties | LOCAL_DEFAULTS[member.role] | self.overrides | self.share_of(member)
 
     def share_of(self, member: Member) -> dict[str, str]:
-        """Return the properties that a worker of a group has in place of those of its host."""
-        if not self.is_group or member.role != "worker":
+        """Return the properties that a worker has in place of those of its host."""
+        if member.role != "worker":
             return {}
+        if not self.is_group:
+            return {worker_shares.SIZE_MAX: "1"}  # the folder lists all its workers, so none may add others
         of_host = LOCAL_DEFAULTS["worker"] | self.overrides
         workers = self.workers
         return worker_shares.share_of(of_host, member.name, len(workers), is_first=member == workers[0])

@@ -7,7 +7,6 @@ running calls a few seconds. Without the main process it ends at once, so that a
 from __future__ import annotations
 
 import asyncio
-import ctypes
 import gc
 import logging
 import mmap
@@ -26,6 +25,7 @@ from pyalluxio.client.masters.connection import channel_options
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import AlluxioError
 from pyalluxio.processes.freed_memory import giving_back, keep_freed_memory
+from pyalluxio.processes.local import proc
 from pyalluxio.processes.worker import worker_port
 from pyalluxio.ufs.objects import upload_buffer
 from pyalluxio.ufs.registry import load_libraries
@@ -45,14 +45,12 @@ from pyalluxio.worker.serving.upkeep import Reporter
 
 log = logging.getLogger("pyalluxio.processes.serving_process")
 
-_PR_SET_PDEATHSIG = 1
-
 
 def main(version: str) -> NoReturn:
     if version != __version__:
         sys.exit(f"This worker runs version {version}, but {__version__} is installed now. Restart the worker.")
     # The link closes, too, but a process that is paused would not notice.
-    ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, int(signal.SIGKILL), 0, 0, 0)
+    proc.end_with_parent()
     keep_freed_memory()
     uvloop.run(giving_back(_main()))
 

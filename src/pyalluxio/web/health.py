@@ -4,12 +4,12 @@
     /health/ready   200 from a process that is ready, 503 with the reason from one that is not
 
 A standby that follows a leader is ready: a rolling update must not wait for it to lead. `/leader` shows which master
-answers clients.
+answers clients. The first worker of a large host answers for all workers that it has started.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from typing import NamedTuple
 
 from starlette.requests import Request
@@ -20,6 +20,8 @@ from pyalluxio.journal.status import JournalStatus
 
 # A standby that is further behind would take a while to become the leader; under load it is always slightly behind.
 LAG_MAX_ENTRIES = 10_000
+
+Fault = Callable[[], Awaitable[str]]  # returns a sentence, or "" if all is well
 
 
 class Readiness(NamedTuple):
@@ -51,14 +53,24 @@ def of_master(journal: JournalStatus, leader: str, *, is_serving: bool) -> Readi
     return Readiness(True, f"This master is a standby; {leader} leads.")
 
 
-def routes(read: Callable[[], Readiness]) -> list[BaseRoute]:
-    """Return the routes of both questions."""
+async def _no_fault() -> str:
+    return ""
+
+
+def routes(
+    read: Callable[[], Readiness], why_others_hang: Fault = _no_fault, why_others_are_not_ready: Fault = _no_fault
+) -> list[BaseRoute]:
+    """Return the routes of both questions. The others are the processes for which this one answers, too."""
 
     async def live(request: Request) -> Response:
+        if reason := await why_others_hang():
+            return JSONResponse({"isLive": False, "reason": reason}, 503)
         return JSONResponse({"isLive": True})
 
     async def ready(request: Request) -> Response:
         found = read()
+        if found.is_ready and (reason := await why_others_are_not_ready()):
+            found = Readiness(False, reason)
         body = {"isReady": found.is_ready, "reason": found.sentence} | ({"isNew": True} if found.is_new else {})
         return JSONResponse(body, 200 if found.is_ready else 503)
 

@@ -12,7 +12,7 @@ from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 from starlette.routing import BaseRoute, Route
 
-from pyalluxio.obs.exposition import Numbers, Samples, text_of
+from pyalluxio.obs.exposition import Numbers, Samples, merged, text_of
 from pyalluxio.obs.histogram import Histogram
 from pyalluxio.obs.known_metrics import known
 from pyalluxio.web.auth.access import sees_all_metrics
@@ -22,6 +22,9 @@ from pyalluxio.wire.auth.tls import Tls
 
 T = TypeVar("T")
 Read = Callable[[], Awaitable[Numbers]]
+# Takes whether the caller sees all metrics; returns the texts of a host's further workers, by their numbers.
+ReadFurther = Callable[[bool], Awaitable[Mapping[int, str | None]]]
+WORKER_LABEL = "worker"
 
 _PERCENTILES = {"p50": 0.5, "p75": 0.75, "p95": 0.95, "p98": 0.98, "p99": 0.99, "p999": 0.999}
 
@@ -65,9 +68,9 @@ class _OfAllProcesses:
             yield family
 
 
-def _text(numbers: Numbers) -> bytes:
+def _text(numbers: Numbers) -> str:
     # The process's own, such as its memory and processor time, follow under the names of Python's client.
-    return text_of(numbers).encode() + generate_latest(_OfAllProcesses())
+    return text_of(numbers) + generate_latest(_OfAllProcesses()).decode()
 
 
 def _shared(numbers: Numbers) -> Numbers:
@@ -84,19 +87,26 @@ def _shared(numbers: Numbers) -> Numbers:
     return Numbers(kept(numbers.gauges), kept(numbers.counters), kept(numbers.timers), labelled, numbers.texts)
 
 
-def routes(read: Read, scrape: Read | None = None) -> list[BaseRoute]:
-    """Return the routes of both forms; `read` gives the numbers of now, and `scrape` more for Prometheus."""
+async def for_prometheus(numbers: Numbers, *, sees_all: bool) -> str:
+    """Return the text of this process."""
+    # In a thread: the loop, which also serves the cluster, gets its turn in between.
+    return await asyncio.to_thread(_text, numbers if sees_all else _shared(numbers))
 
-    def shown(request: Request, numbers: Numbers) -> Numbers:
-        return numbers if sees_all_metrics(request) else _shared(numbers)
+
+def routes(read: Read, scrape: Read | None = None, further: ReadFurther | None = None) -> list[BaseRoute]:
+    """Return the routes of both forms; `read` gives the numbers of now, and the other two more for Prometheus."""
 
     async def json(request: Request) -> Response:
-        return JSONResponse(as_json(shown(request, await read())))
+        numbers = await read()
+        return JSONResponse(as_json(numbers if sees_all_metrics(request) else _shared(numbers)))
 
     async def prometheus(request: Request) -> Response:
-        numbers = shown(request, await (scrape or read)())
-        # In a thread: the loop, which also serves the cluster, gets its turn in between.
-        return Response(await asyncio.to_thread(_text, numbers), media_type=CONTENT_TYPE_LATEST)
+        sees_all = sees_all_metrics(request)
+        text = await for_prometheus(await (scrape or read)(), sees_all=sees_all)
+        if further is not None and (others := await further(sees_all)):
+            texts = {"1": text} | {str(number): answer or "" for number, answer in others.items()}
+            text = await asyncio.to_thread(merged, texts, WORKER_LABEL)
+        return Response(text, media_type=CONTENT_TYPE_LATEST)
 
     return [
         Route("/metrics/json", json),

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping
+from enum import Enum
+from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, Protocol
 
 from msgspec import Struct, field
 from starlette.exceptions import HTTPException
@@ -44,6 +46,22 @@ _STORAGE_METRICS = {
 NAVIGATION = (("/", "Overview"), ("/numbers", "Metrics"), ("/logs", "Log"), ("/config", "Configuration"))
 
 
+class Question(Enum):
+    """What the first worker of a large host asks the further ones, for its own pages; see `answer`."""
+
+    LIVE = "live"
+    READY = "ready"
+    METRICS = "metrics"
+    ALL_METRICS = "all metrics"
+
+
+class Further(Protocol):
+    """The workers that this one has started on its host."""
+
+    async def ask(self, question: Question) -> Mapping[int, str | None]:
+        """Return the answer of each by its number; None if it gives none in time."""
+
+
 class WorkerPages(Struct):
     """The data for the pages of a worker; its process fills it in as it starts.
 
@@ -53,6 +71,7 @@ class WorkerPages(Struct):
     pages        returns the web addresses of the masters by their RPC address
     own_calls    the handlers of actions
     storage_uri  returns the address of the mount with an id
+    further      are included in its health checks, and in its metrics for Prometheus
     """
 
     conf: Configuration
@@ -64,6 +83,7 @@ class WorkerPages(Struct):
     own_calls: OwnCalls = field(default_factory=OwnCalls)
     tls: Tls | None = None
     storage_uri: Callable[[int], str] = lambda mount_id: ""
+    further: Further | None = None
 
 
 def build(source: WorkerPages, guard: Guard | None = None) -> Any:
@@ -141,12 +161,17 @@ def build(source: WorkerPages, guard: Guard | None = None) -> Any:
     async def numbers() -> Numbers:
         return numbers_of(source)
 
-    def readiness() -> health.Readiness:
-        if source.status is None:
-            return health.Readiness(False, f"This worker is starting. {source.waiting_for}", source.is_new)
-        if not source.status.reporting.is_registered:
-            return health.Readiness(False, "This worker is not registered with a master; it is registering again.")
-        return health.Readiness(True, "This worker serves blocks.")
+    async def ask_further(question: Question) -> Mapping[int, str | None]:
+        return {} if source.further is None else await source.further.ask(question)
+
+    async def further_metrics(sees_all: bool) -> Mapping[int, str | None]:
+        return await ask_further(Question.ALL_METRICS if sees_all else Question.METRICS)
+
+    async def further_fault(question: Question) -> str:
+        for number, reason in (await ask_further(question)).items():
+            if reason != "":
+                return f"Worker {number} of this host: {reason or 'It does not answer.'}"
+        return ""
 
     return site.application(
         [
@@ -164,10 +189,34 @@ def build(source: WorkerPages, guard: Guard | None = None) -> Any:
             log_route(source.conf, "/api/v1/worker", logs, source.own_calls),
             *login_pages.routes(site, source.name),
             *level_routes(site, source.own_calls),
-            *metrics.routes(numbers),
-            *health.routes(readiness),
+            *metrics.routes(numbers, further=further_metrics),
+            *health.routes(
+                partial(_readiness, source),
+                partial(further_fault, Question.LIVE),
+                partial(further_fault, Question.READY),
+            ),
         ]
     )
+
+
+def _readiness(source: WorkerPages) -> health.Readiness:
+    if source.status is None:
+        return health.Readiness(False, f"This worker is starting. {source.waiting_for}", source.is_new)
+    if not source.status.reporting.is_registered:
+        return health.Readiness(False, "This worker is not registered with a master; it is registering again.")
+    return health.Readiness(True, "This worker serves blocks.")
+
+
+async def answer(source: WorkerPages, question: Question) -> str:
+    """Return this worker's metrics as text, or the reason why it is not live or ready; "" if it is."""
+    match question:
+        case Question.LIVE:
+            return ""
+        case Question.READY:
+            readiness = _readiness(source)
+            return "" if readiness.is_ready else readiness.sentence
+        case Question.METRICS | Question.ALL_METRICS:
+            return await metrics.for_prometheus(numbers_of(source), sees_all=question is Question.ALL_METRICS)
 
 
 def official_numbers(

@@ -38,6 +38,7 @@ SERVICES: dict[str, str] = {
     "pyalluxio.auth.AuthService": "auth",
     "pyalluxio.block.BlockLinkService": "block_link",
     "pyalluxio.block.FirstReadService": "first_read",
+    "pyalluxio.block.GroupService": "worker_group",
     "pyalluxio.block.GrantService": "grant",
     "pyalluxio.block.HoldService": "hold",
     "pyalluxio.session.SessionService": "session",

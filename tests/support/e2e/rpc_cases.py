@@ -140,6 +140,7 @@ def _of_masters(it: Private) -> dict[str, dict[str, list[Case]]]:
     return {
         "ServiceVersionClientService": {"getServiceVersion": [Case({}, OK, OK, is_open=True)]},
         "GrantService": {"Authorize": refused()},
+        "GroupService": {"SizeGroup": refused()},
         "LeaseService": {
             "RenewLease": refused(),
             "ReportReads": refused(),

@@ -8,7 +8,7 @@ from __future__ import annotations
 import base64
 import shlex
 from collections.abc import Callable, Mapping, Sequence
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from tests.peer import helm
 from tests.support.hosts.network import HOME, UID
@@ -74,8 +74,12 @@ def by_compose(site: Site) -> Installation:
     return _in_containers(site, Installation(list(services), variables, "/data", "127.0.0.1:19999"))
 
 
-def by_chart(site: Site) -> Installation:
-    """The values are those that the chart asks for, the least numbers of pods, and folders that a test host has."""
+def by_chart(site: Site, more: Mapping[str, Any] | None = None, worker_count: int = 1) -> Installation:
+    """The values are those that the chart asks for, the least numbers of pods, and folders that a test host has.
+
+    more          further values
+    worker_count  in its one pod for workers
+    """
     values = {
         "properties": {helm.ROOT_UFS: FOLDER},
         "mounts": [{"name": "shared", "path": "/mnt/ufs"}],
@@ -84,7 +88,7 @@ def by_chart(site: Site) -> Installation:
         "worker": {"count": 1},
         "proxy": {"enabled": True, "keysSecret": "keys"},
     }
-    objects, roles = helm.render(values), ["master", "worker", "proxy"]
+    objects, roles = helm.render(helm.merged(values, more or {})), ["master", "worker", "proxy"]
     for role in roles:
         site.host(role).open_ports()
     for role in roles:
@@ -105,7 +109,7 @@ def by_chart(site: Site) -> Installation:
         _start_container(site, role, environment, [each.get("command") or ["alluxio", *each["args"]] for each in steps])
     master = f"alluxio-master-0.alluxio-master.{helm.NAMESPACE}.svc.cluster.local"
     variables = f"ALLUXIO_MASTER_RPC_ADDRESSES={master}:19998"
-    return _in_containers(site, Installation(roles, variables, "", f"{master}:19999"))
+    return _in_containers(site, Installation(roles, variables, "", f"{master}:19999"), worker_count)
 
 
 def _exported(environment: Mapping[str, str]) -> str:
@@ -118,10 +122,10 @@ def _start_container(site: Site, name: str, environment: Mapping[str, str], comm
     site.run(name, f"mkdir -p .local/state; {variables} setsid sh -c {script} > .local/state/container.out 2>&1 &")
 
 
-def _in_containers(site: Site, cluster: Installation) -> Installation:
+def _in_containers(site: Site, cluster: Installation, worker_count: int = 1) -> Installation:
     def is_ready() -> bool:
         report = site.host(cluster.hosts[0]).run(f"{site.profile}{cluster.variables} alluxio info report").stdout
-        return '"liveWorkers": 1' in report and ":39999" in site.run("proxy", "ss -ltn")
+        return f'"liveWorkers": {worker_count}' in report and ":39999" in site.run("proxy", "ss -ltn")
 
     wait_until(is_ready, START_S, "the containers")
     return cluster

@@ -103,6 +103,7 @@ OWN_KEYS = {
     "alluxio.worker.block.scrub.interval",
     "alluxio.worker.block.scrub.rate",
     "alluxio.worker.group.enabled",
+    "alluxio.worker.group.size.max",
     "alluxio.worker.serving.processes",
 }
 

@@ -43,10 +43,10 @@ class PlayedWorkers:
                 self.set(host, IN_SERVICE)
         return list(self.states.values())
 
-    def empty(self, worker: KnownWorker) -> str:
-        self.story.append(f"empty {worker.host}")
-        self.set(worker.host, DECOMMISSIONED)
-        return self.needed.get(worker.host, "")
+    def empty(self, group: Sequence[KnownWorker]) -> str:
+        self.story += [f"empty {worker.host}" for worker in group]
+        self.set(group[0].host, DECOMMISSIONED)
+        return self.needed.get(group[0].host, "")
 
     def enable(self, worker: KnownWorker) -> None:
         self.story.append(f"enable {worker.host}")
@@ -101,6 +101,20 @@ def test_a_worker_that_runs_but_does_not_register_ends_it() -> None:
     with pytest.raises(Stopped, match="w1 runs, but the masters list it as decommissioned"):
         played.roll()
     assert played.now_s >= 30
+
+
+def test_the_workers_of_a_large_host_are_emptied_together() -> None:
+    """They restart together, so none of them can keep the blocks of another. A silent one is from an earlier layout."""
+    played = PlayedWorkers(2, needed={"w1": "3 blocks are nowhere else"})
+    first = played.states["w1"] = replace(played.states["w1"], group="w1")
+    played.states["second"] = replace(first, rpc_port=30001, web_port=30002)
+    played.states["former"] = replace(first, rpc_port=30003, web_port=30004, state=DECOMMISSIONED, silent_s=3600)
+    with pytest.raises(Stopped, match="w1 is still needed"):
+        played.roll()
+    assert played.story == ["empty w1", "empty w1", "enable w1", "enable w1"]
+    del played.states["w2"]
+    with pytest.raises(Stopped, match="No other worker is in service"):
+        played.roll()
 
 
 def test_the_only_worker_is_not_restarted_without_a_pause() -> None:

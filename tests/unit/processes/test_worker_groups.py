@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 from pathlib import Path
 
 import pytest
@@ -12,7 +13,10 @@ from pyalluxio.client import worker_groups
 from pyalluxio.client.file_info import WorkerAddress, WorkerInfo
 from pyalluxio.errors import InvalidArgument
 from pyalluxio.processes import local_cluster
-from pyalluxio.processes.local.worker_shares import PROCESSES, UPLOAD_MEMORY, workers_beside
+from pyalluxio.processes.local.worker_shares import PROCESSES, SIZE_MAX, UPLOAD_MEMORY, workers_beside
+from pyalluxio.processes.master.group_service import GRANT_MS, GroupService
+from pyalluxio.processes.setup import group_layout
+from pyalluxio.processes.setup.group_layout import Content
 from pyalluxio.processes.up import fitting, sizes
 from pyalluxio.processes.up.host_cache import HostCache
 from pyalluxio.processes.up.sizes import GB, MB, QUOTA
@@ -111,6 +115,73 @@ def test_the_directories_of_a_user_are_divided(tmp_path: Path) -> None:
         [(tmp_path / "worker1/tier", 1), (Path("/a"), 2), (Path("/b"), 4)],
         [(tmp_path / "worker2/tier", 1), (Path("/a/worker2"), 2), (Path("/b/worker2"), 4)],
     ]
+
+
+def by_hand(folder: Path, cpus: int, memory_gb: int, more: dict[str, str]) -> conf.Configuration:
+    own = {"alluxio.home": str(folder), "alluxio.worker.tieredstore.level0.dirs.path": str(folder), QUOTA: "100GB"}
+    return conf.Configuration(machine=conf.Machine(cpus=cpus, memory_bytes=memory_gb * GB)).with_overrides(own | more)
+
+
+@pytest.mark.parametrize(
+    ("cpus", "memory_gb", "in_memory_gb", "more", "size"),
+    [
+        (64, 512, 0, {}, 16),
+        (15, 512, 0, {}, 1),
+        pytest.param(200, 5, 1, {}, 1, id="the limit of the chart"),
+        pytest.param(64, 128, 110, {}, 4, id="a limit that the cache nearly fills"),
+        (64, 512, 0, {SIZE_MAX: "3"}, 3),
+        (64, 512, 0, {worker_groups.ENABLED: "true"}, 1),
+        (64, 512, 0, {"alluxio.worker.rpc.port": "0"}, 1),
+    ],
+)
+def test_a_worker_by_hand_follows_its_host(
+    tmp_path: Path, cpus: int, memory_gb: int, in_memory_gb: int, more: dict[str, str], size: int
+) -> None:
+    """A pod would be killed at its limit if the buffers of its workers did not fit beside the cache."""
+    host = by_hand(tmp_path, cpus, memory_gb, more)
+    assert group_layout.fitting_size(host, [Content(None, in_memory_gb * GB)]) == size
+
+
+def test_the_workers_by_hand_have_one_range_of_ports_and_the_sizes_of_up(tmp_path: Path) -> None:
+    host = by_hand(tmp_path, 64, 512, {group_layout.DIRECT_PORT: "29996"})
+    workers = [host.with_overrides(share) for share in group_layout.shares(host, 16)]
+    keys = (group_layout.RPC_PORT, group_layout.WEB_PORT)
+    assert [each.integer(key) for each in workers for key in keys] == list(range(29999, 30031))
+    assert [each.integer(group_layout.DIRECT_PORT) for each in workers] == [29996] + [0] * 15
+    assert len({tier_directories(each)[0].path for each in workers}) == 16
+    found = {(each.integer(PROCESSES), each.size_bytes(UPLOAD_MEMORY), *each.sizes_bytes(QUOTA)) for each in workers}
+    assert found == {(4, 512 * MB, 100 * GB // 16)}
+
+
+def test_a_directory_says_how_many_workers_have_used_it(tmp_path: Path) -> None:
+    """With more, its hits would be lost, and with fewer its unstored files."""
+
+    def size(more: dict[str, str]) -> int | None:
+        directories = group_layout.directories(by_hand(tmp_path, 64, 512, more))
+        return group_layout.kept_size([*map(group_layout.examine, directories), Content(None)])
+
+    assert size({}) is None
+    assert size({"alluxio.worker.data.folder": "/"}) == 1, "that worker would delete the subfolders"
+    (tmp_path / "alluxioworker").mkdir()
+    (tmp_path / "alluxioworker/16777216").touch()
+    assert size({}) == 1
+    group_layout.record(tmp_path, 3)
+    assert size({SIZE_MAX: "1"}) == 3
+    if os.geteuid() == 0:
+        os.chown(tmp_path / group_layout.name_of(3), 54321, -1)
+        assert size({}) == 2, "another user has made that folder"
+
+
+def test_hosts_that_start_together_share_the_limit_of_the_cluster() -> None:
+    """None of their workers has registered when they ask."""
+    live: list[str] = []
+    now_ms = 0
+    leader = GroupService(lambda: live, lambda: now_ms)
+    assert [leader.grant(f"host{number}", 12) for number in range(100)] == [12] * 10 + [8] + [1] * 89
+    live += [f"host{number}" for number in range(10) for _ in range(12)]
+    assert leader.grant("host0", 12) == 12, "a pod that is replaced keeps its share"
+    now_ms += GRANT_MS
+    assert leader.grant("late", 12) == 8
 
 
 def test_the_pods_of_a_node_are_one_group() -> None:

@@ -61,9 +61,11 @@ spec:
                   - kubernetes.default.svc.{{ .Values.clusterDomain }}
                   - {{ include "alluxio.domain" (list . "master") }}
                   - {{ include "alluxio.domain" $role }}
-                  - sh
-                  - -c
-                  - exec alluxio process remove-worker "$ALLUXIO_WORKER_HOSTNAME" --wait {{ int $worker.drainSeconds }}s
+                  - alluxio
+                  - process
+                  - remove-worker
+                  - --own
+                  - --wait={{ int $worker.drainSeconds }}s
           {{- end }}
       volumes:
         {{- include "alluxio.clientVolumes" $role | nindent 8 }}

@@ -32,7 +32,7 @@ addresses_option = click.option(
     "-w", "--wait", default="5m", show_default=True, help="How long to wait until the workers are safe to stop."
 )
 @click.option("-d", "--disable", is_flag=True, help="Keep them out after a restart, too, until `enable-worker`.")
-@click.option("--own", is_flag=True, help="The worker that this host's configuration describes.")
+@click.option("--own", is_flag=True, help="The worker that this host's configuration describes; on a large host, all.")
 @click.pass_obj
 def remove_worker(
     invocation: Invocation, names: tuple[str, ...], more: str | None, wait: str, disable: bool, own: bool
@@ -52,22 +52,28 @@ def remove_worker(
     """
     from pyalluxio.conf.values import parse_duration_ms
 
-    wanted = _wanted([*names, _own_name(invocation)] if own else names, more)
+    own_name = _own_name(invocation) if own else None
+    wanted = _wanted([*names, own_name] if own_name else names, more)
     timeout_s = parse_duration_ms(wait) / 1000
     try:
-        return asyncio.run(_remove(invocation, wanted, timeout_s, disable))
+        return asyncio.run(_remove(invocation, wanted, own_name, timeout_s, disable))
     except AlluxioError as error:
         click.echo(str(error), err=True)
         return LOST_MASTER if error.status in (Status.UNAVAILABLE, Status.DEADLINE_EXCEEDED) else FAILED
 
 
-async def _remove(invocation: Invocation, names: Sequence[str], timeout_s: float, disable: bool) -> int:
-    from pyalluxio.client.admin.workers import SILENT_S, WorkerAdministration, what_keeps
+async def _remove(
+    invocation: Invocation, names: Sequence[str], own_name: str | None, timeout_s: float, disable: bool
+) -> int:
+    from pyalluxio.client.admin.workers import SILENT_S, WorkerAdministration, group_of, what_keeps
 
     client = master_client(invocation)
     try:
         administration = WorkerAdministration(client)
         workers = await administration.named(names)
+        if own := next((worker for worker in workers if worker.name == own_name), None):
+            group = group_of(own, await administration.workers())
+            workers = list({worker.name: worker for worker in (*workers, *group)}.values())
         for worker in workers:
             await administration.remove(worker, disable=disable)
             click.echo(f"Worker {worker.name} is out of service: new blocks go to other workers.")

@@ -8,6 +8,7 @@ from pyalluxio.cli.ignored_options import warn, warn_if_given
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.fuse.kernel import options
 from pyalluxio.processes import local_cluster
+from pyalluxio.processes.local.worker_shares import SIZE_MAX
 from pyalluxio.processes.up import sizes
 from pyalluxio.processes.up.host_cache import HostCache
 
@@ -22,6 +23,7 @@ def warn_of_void_options(cache: HostCache, invocation: Invocation, mount_options
         warn_if_given("--cache-size", because=f"-D{sizes.QUOTA} takes precedence")
     _, properties = local_cluster.split_ports(invocation.given)  # the start has reported the ports that stay
     divided = {key for member in cache.existing.workers for key in cache.existing.share_of(member)}
+    divided.discard(SIZE_MAX)
     processes = cache.processes() if properties else []
     for key, value in properties.items():
         roles = dict.fromkeys(each.role for each in processes if each.overrides.get(key, value) != value)

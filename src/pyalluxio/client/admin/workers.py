@@ -150,6 +150,15 @@ class WorkerAdministration:
             await asyncio.sleep(POLL_S)
 
 
+def group_of(worker: KnownWorker, workers: Sequence[KnownWorker]) -> list[KnownWorker]:
+    """Return a worker, followed by those that divide its host with it and so stop with it.
+
+    Silent ones are left out: they may be from a time when the host had more.
+    """
+    group = (other for other in workers if worker.group and (other.host, other.group) == (worker.host, worker.group))
+    return [worker, *(other for other in group if other.name != worker.name and other.silent_s < SILENT_S)]
+
+
 def what_keeps(worker: KnownWorker) -> str:
     """Return what keeps a worker from being stopped."""
     if worker.only_there is None:

@@ -18,6 +18,7 @@ from sys import intern
 
 from msgspec import Struct
 
+from pyalluxio.client import worker_groups
 from pyalluxio.conf import TABLE, Configuration, Property, values
 from pyalluxio.conf.masked import passed_on, shown
 from pyalluxio.master.blocks.worker_facts import Worker
@@ -136,6 +137,7 @@ def _compared(servers: Sequence[ServerConfiguration]) -> list[Property]:
         and prop.consistency != "IGNORE"
         and name not in _OWN_TO_A_HOST
         and not (shares_hosts and name.endswith(".port"))
+        and not (worker_groups.ENABLED in names and name.endswith(".dirs.quota"))  # a large host divides it
     ]
 
 

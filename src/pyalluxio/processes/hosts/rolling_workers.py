@@ -2,7 +2,8 @@
 
 A worker is taken out of service first, so that clients do not write there, and other workers hold copies of its blocks
 during the restart. The restart puts it back into service; the next one follows when it is registered again, with its
-blocks. The first worker that cannot be emptied, or does not recover, ends the work.
+blocks. The first worker that cannot be emptied, or does not recover, ends the work. The workers that divide a large
+host restart together, and so are emptied together.
 """
 
 from __future__ import annotations
@@ -13,7 +14,14 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Protocol, Self, TypeVar
 
-from pyalluxio.client.admin.workers import DECOMMISSIONED, IN_SERVICE, KnownWorker, WorkerAdministration, what_keeps
+from pyalluxio.client.admin.workers import (
+    DECOMMISSIONED,
+    IN_SERVICE,
+    KnownWorker,
+    WorkerAdministration,
+    group_of,
+    what_keeps,
+)
 from pyalluxio.client.masters.connection import channel_options
 from pyalluxio.client.masters.master_client import MasterClient
 from pyalluxio.conf.addresses import master_rpc_addresses
@@ -38,8 +46,8 @@ class Workers(Protocol):
     def list(self) -> Sequence[KnownWorker]:
         """Return all workers that the master knows."""
 
-    def empty(self, worker: KnownWorker) -> str:
-        """Take a worker out of service and wait until it is safe to stop; return the reason if it is not, else ""."""
+    def empty(self, group: Sequence[KnownWorker]) -> str:
+        """Take workers out of service and wait until they are safe to stop; return the reason if not, else ""."""
 
     def enable(self, worker: KnownWorker) -> None:
         """Put a worker back into service."""
@@ -64,12 +72,13 @@ class LiveWorkers:
     def list(self) -> Sequence[KnownWorker]:
         return self._runner.run(self._ask(lambda workers: workers.workers()))
 
-    def empty(self, worker: KnownWorker) -> str:
+    def empty(self, group: Sequence[KnownWorker]) -> str:
         interval_s = self._conf.duration_ms("alluxio.user.worker.list.refresh.interval") / 1000
 
         async def work(workers: WorkerAdministration) -> Sequence[KnownWorker]:
-            await workers.remove(worker, disable=False)
-            return await workers.until_idle([worker], clients_ask_every_s=interval_s, timeout_s=self._empty_timeout_s)
+            for worker in group:
+                await workers.remove(worker, disable=False)
+            return await workers.until_idle(group, clients_ask_every_s=interval_s, timeout_s=self._empty_timeout_s)
 
         return "; ".join(what_keeps(one) for one in self._runner.run(self._ask(work)))
 
@@ -126,31 +135,35 @@ class RollingRestart:
                 self.report(f"{member.host}: its worker is {worker.state.lower()} and is skipped")
                 self.left.remove(member)
                 continue
-            if not any(other.state == IN_SERVICE for other in known.values() if other.name != worker.name):
+            group = [each for each in group_of(worker, [*known.values()]) if each.state in (IN_SERVICE, DECOMMISSIONED)]
+            if not any(other.state == IN_SERVICE for other in known.values() if other not in group):
                 raise self._stopped(
                     f"No other worker is in service that could replace that of {member.host}; `process restart "
                     "workers` restarts all with an interruption."
                 )
             self.report(f"{member.host}: waiting until its worker is safe to stop")
-            self._empty(member, worker)
+            self._empty(member, group)
             self.report(f"{member.host}: restarting its worker")
             problem = self.restart(member.host)
             if problem:
                 raise self._stopped(f"The worker of {member.host} did not restart: {problem}", member)
             self._wait_until_recovered(member)
+            for other in group[1:]:  # if an operator has started them separately, they were not restarted
+                self.workers.enable(other)
             self.left.remove(member)
             self.done.append(member)
             self.report(f"{member.host}: back in service ({len(self.done)} of {len(members)})")
 
-    def _empty(self, member: Member, worker: KnownWorker) -> None:
+    def _empty(self, member: Member, group: Sequence[KnownWorker]) -> None:
         try:
-            why = self.workers.empty(worker)
+            why = self.workers.empty(group)
             if not why:
                 return
         except AlluxioError as error:
             why = str(error)
         # It was not restarted, so it has to be put back into service here.
-        self.workers.enable(worker)
+        for worker in group:
+            self.workers.enable(worker)
         raise self._stopped(f"The worker of {member.host} is still needed and was put back into service: {why}")
 
     def _wait_until_recovered(self, member: Member) -> None:

@@ -23,6 +23,7 @@ from typing import Any
 from pyalluxio.runtime import system_calls
 
 POLL_S = 0.02
+_PR_SET_PDEATHSIG = 1
 _STATE, _THREADS, _START_TICKS = 0, 17, 19  # in the result of `_stat`
 
 
@@ -128,6 +129,13 @@ def current() -> Identity:
     ticks = start_ticks(os.getpid())
     assert ticks is not None, "this process is alive"
     return Identity(os.getpid(), ticks)
+
+
+def end_with_parent() -> None:
+    """Let the kernel kill this process when the thread that has started it ends."""
+    import ctypes
+
+    ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, int(signal.SIGKILL), 0, 0, 0)
 
 
 def name_of(pid: int) -> str:

@@ -19,7 +19,8 @@ from pyalluxio import __version__
 from pyalluxio.processes.local import proc
 
 READY_FILE_VARIABLE = "PYALLUXIO_READY_FILE"
-# The serving processes of a worker have this one instead, with the id of its main process.
+# The serving processes of a worker have this one instead, with the id of its main process. The further workers of a
+# large host have both, with the id of the first one.
 SERVES_FOR_VARIABLE = "PYALLUXIO_SERVES_FOR"
 
 

@@ -26,9 +26,11 @@ CACHE_FOR_A_WORKER_BYTES: Final = GB
 # Each process of a job pays for each worker of the cluster. Beyond this number, a host joins with one.
 CLUSTER_WORKERS_MAX: Final = 128
 
+SIZE_MAX: Final = "alluxio.worker.group.size.max"
 PROCESSES: Final = "alluxio.worker.serving.processes"
 UPLOAD_MEMORY: Final = "alluxio.underfs.object.store.upload.memory.max"
 _SIZES: Final = (UPLOAD_MEMORY, "alluxio.worker.lease.table.size", "alluxio.worker.block.scrub.rate")
+_LEVELS: Final = "alluxio.worker.tieredstore.levels"
 _FOLDERS: Final = re.compile(r"alluxio\.worker\.tieredstore\.level\d\.dirs\.path")
 
 
@@ -65,10 +67,17 @@ def budgets(cpus: int, memory_bytes: int, count: int, processes_of_one: int) -> 
     return {PROCESSES: str(processes), UPLOAD_MEMORY: str(uploads_bytes)}
 
 
+def sizes_in(conf: Configuration) -> dict[str, str]:
+    """Return all that `share_of` divides, as a configuration has it, with its defaults."""
+    levels = range(conf.integer(_LEVELS))
+    tiers = [f"alluxio.worker.tieredstore.level{level}.dirs.{name}" for level in levels for name in ("path", "quota")]
+    return {key: conf.text(key) for key in (_LEVELS, PROCESSES, *_SIZES, *tiers)}
+
+
 def quotas_bytes(of_host: Mapping[str, str]) -> dict[str, list[int]]:
     """Return the sizes of all storage directories, by the property of their tier. Raises ConfigurationError."""
     conf = _configuration(of_host)
-    levels = range(min(3, conf.integer("alluxio.worker.tieredstore.levels")))
+    levels = range(min(3, conf.integer(_LEVELS)))
     keys = (f"alluxio.worker.tieredstore.level{level}.dirs.quota" for level in levels)
     return {key: sizes for key in keys if (sizes := conf.sizes_bytes(key))}
 

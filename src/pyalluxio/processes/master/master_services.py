@@ -60,6 +60,7 @@ from pyalluxio.master.rpc.storage_limit_service import StorageLimitService
 from pyalluxio.master.state import features
 from pyalluxio.master.state.acl import READ
 from pyalluxio.obs.exposition import Numbers
+from pyalluxio.processes.master import group_service
 from pyalluxio.processes.master.file_handlers import file_handlers
 from pyalluxio.processes.master.master_gauges import clear_counters
 from pyalluxio.processes.master.official_leader import OfficialLeader
@@ -200,10 +201,14 @@ def handlers(parts: Parts) -> list[Handler]:
         is_shared=conf.is_set(share.FOLDER),
     )
     limits = StorageLimitService(master.file_system, lambda: len(blocks.registry.in_state(WorkerState.LIVE)))
+    groups = group_service.GroupService(
+        lambda: (each.address.host for each in blocks.registry.in_state(WorkerState.LIVE)), clock.now_ms
+    )
     evidence = None if masters_allowed is None else master.evidence  # it names paths, and so is only for a quorum
     of_the_leader = [
         *of_workers(fetched_object_service.SERVICE, fetched_object_service.FetchedObjectService(files)),
         *of_workers(storage_limit_service.SERVICE, limits),
+        *of_workers(group_service.SERVICE, groups),
         *of_workers(file_worker_service.SERVICE, workers),
         # For job workers, which also get the credentials of mounts.
         *of_workers(file_worker_service.JOB_SERVICE, FileSystemMasterJobService(workers)),

@@ -10,6 +10,7 @@ import os
 import shutil
 import stat
 from collections.abc import Iterable
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -17,6 +18,7 @@ from typing import TYPE_CHECKING
 from pyalluxio.errors import ConfigurationError, FailedPrecondition
 from pyalluxio.journal.disk.format import format_journal, is_formatted, refuse_in_use
 from pyalluxio.processes.local.local_process import LocalProcess, make_folder
+from pyalluxio.processes.setup import group_layout
 from pyalluxio.processes.setup.memory_folder import refuse_foreign
 from pyalluxio.worker.disk import private_folder, saved_folder
 from pyalluxio.worker.disk.blocks import IDENTITY_FILE, is_in_use
@@ -65,7 +67,7 @@ def master_content(conf: Configuration) -> list[Content]:
 
 def worker_content(conf: Configuration) -> list[Content]:
     """Return the data that formatting the worker would delete; empty if there is none."""
-    return _contents(_worker_folders(conf))
+    return _contents([*_worker_folders(conf), *_group_folders(conf)])
 
 
 def check_master(conf: Configuration, process: LocalProcess) -> None:
@@ -79,7 +81,7 @@ def check_worker(conf: Configuration, process: LocalProcess) -> None:
     """Raise the errors of `format_worker`, without deleting anything."""
     refuse_foreign(conf)
     folders = _worker_folders(conf)
-    _check(conf, process, folders)
+    _check(conf, process, [*folders, *_group_folders(conf)])
     for folder in folders:
         # By default all installations of a user have the same folder in memory.
         if is_in_use(folder):
@@ -106,6 +108,8 @@ def format_master(conf: Configuration, process: LocalProcess) -> list[Path]:
 def format_worker(conf: Configuration, process: LocalProcess) -> list[Path]:
     """Delete and recreate the worker's folder in each directory of each tier; return them.
 
+    The folders of a large host's further workers are deleted, so that its next start counts them again.
+
     Raises:  FailedPrecondition: the worker runs.  ConfigurationError: a configured folder cannot be used.
     """
     check_worker(conf, process)
@@ -118,6 +122,9 @@ def format_worker(conf: Configuration, process: LocalProcess) -> list[Path]:
         else:
             # Sticky: in folders that are writable for everyone, clients can only delete their own files.
             folder.chmod(mode | stat.S_ISVTX)
+    for folder in _group_folders(conf):
+        _empty(folder)
+        folder.rmdir()
     return folders
 
 
@@ -133,13 +140,25 @@ def clusters_of_worker(conf: Configuration) -> set[str]:
 
 
 def _worker_folders(conf: Configuration) -> list[Path]:
-    data = conf.text("alluxio.worker.data.folder").strip("/")
+    return [path / _data_folder(conf) for path in _directories(conf)]
+
+
+def _group_folders(conf: Configuration) -> list[Path]:
+    folders = []
+    for path in _directories(conf):
+        with suppress(OSError):  # the check of the first worker's folder names what is wrong there
+            numbers = group_layout.numbers_in(path, path / _data_folder(conf))
+            folders += [path / group_layout.name_of(number) for number in numbers]
+    return folders
+
+
+def _data_folder(conf: Configuration) -> str:
+    return conf.text("alluxio.worker.data.folder").strip("/")
+
+
+def _directories(conf: Configuration) -> list[Path]:
     levels = range(conf.integer("alluxio.worker.tieredstore.levels"))
-    return [
-        Path(folder) / data
-        for level in levels
-        for folder in conf.items(f"alluxio.worker.tieredstore.level{level}.dirs.path")
-    ]
+    return [Path(path) for level in levels for path in conf.items(f"alluxio.worker.tieredstore.level{level}.dirs.path")]
 
 
 def _check(conf: Configuration, process: LocalProcess, folders: Iterable[Path]) -> None:

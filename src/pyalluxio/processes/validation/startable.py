@@ -70,9 +70,11 @@ def _require_of_master(conf: Configuration) -> None:
 
 
 def _require_of_worker(conf: Configuration) -> None:
+    from pyalluxio.processes.setup.group_layout import size_max
     from pyalluxio.processes.worker.serving_pool import process_count
     from pyalluxio.worker.disk.tier_config import tier_directories
 
     Tls.of_server(conf, worker_host(conf))
     process_count(conf)
+    size_max(conf)
     tier_directories(conf)

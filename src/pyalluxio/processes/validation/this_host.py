@@ -16,7 +16,7 @@ from pyalluxio.conf.addresses import (
     split,
 )
 from pyalluxio.conf.masked import masked
-from pyalluxio.errors import AlluxioError
+from pyalluxio.errors import AlluxioError, ConfigurationError
 from pyalluxio.processes import blocks_after_logout
 from pyalluxio.processes.hosts import host_files
 from pyalluxio.processes.hosts.host_files import Host
@@ -24,6 +24,8 @@ from pyalluxio.processes.hosts.many_hosts import Job, ManyHosts, Result
 from pyalluxio.processes.installation import job_port_of, ports_of, process_of
 from pyalluxio.processes.local import proc
 from pyalluxio.processes.local.starting import Port
+from pyalluxio.processes.local.worker_shares import SIZE_MAX
+from pyalluxio.processes.setup import group_layout
 from pyalluxio.processes.validation import folders, names, startable
 from pyalluxio.processes.validation.plan import CHECKS, Finding, Plan
 from pyalluxio.processes.validation.ports import Listener, Target, unreachable
@@ -71,6 +73,7 @@ class _Examination:
         self._confs = confs
         self._plan = plan
         self._machine = next(iter(confs.values())).machine
+        self._port_warnings: list[str] = []
 
     def findings(self) -> Iterator[Finding]:
         # First of all, since it makes a process; and then the ports, where others wait.
@@ -96,6 +99,7 @@ class _Examination:
             yield from self._configuration()
         if "ports" in self._plan.checks and (text := self._job_port()):
             yield Finding("ports", text, is_error=False)
+        yield from (Finding("ports", text, is_error=False) for text in self._port_warnings)
         if storage is not None and (text := storage.finding()):
             yield Finding("storage", text)
 
@@ -171,18 +175,45 @@ class _Examination:
                         f"Port {port.number} ({port.key}) is in use by {proc.holder_of(port.number)}: stop that "
                         f"process, or set {port.key} to a free port on all hosts."
                     )
-                elif callers:
-                    listeners.append(Listener(port.host, port.number, callers))
+                    continue
+                further_ports = self._further_ports(conf) if port.key == group_layout.RPC_PORT else ()
+                if callers:
+                    listeners.append(Listener(port.host, port.number, callers, further_ports))
             targets |= {(target.host, target.port): target for target in _targets(role, conf, self._plan)}
         if not listeners and not targets:
             return
         reasons = asyncio.run(unreachable(self._plan.own, listeners, list(targets.values()), MEET_S))
+        for host in dict.fromkeys(target.host for target in reasons if target.is_further):
+            closed = [target.port for target in reasons if target.is_further and target.host == host]
+            self._port_warnings.append(
+                f"{host} is large enough for several workers, but its port {', '.join(map(str, closed))} cannot be "
+                f"reached from here. Open the ports up to {max(closed) + 1} in the firewalls between all hosts, or set "
+                f"{SIZE_MAX}=1 before its first start."
+            )
         for target, reason in reasons.items():
-            if self._known.get(target.host, True):
+            if not target.is_further and self._known.get(target.host, True):
                 yield (
                     f"{target.host}:{target.port} ({target.key}) cannot be reached from here: {reason}. Open this port "
                     "in the firewalls between all hosts."
                 )
+
+    def _further_ports(self, conf: Configuration) -> tuple[int, ...]:
+        """Return the RPC ports of the further workers that this host will run; none if any of their ports is taken."""
+        try:
+            contents = [group_layout.examine(each) for each in group_layout.directories(conf)]
+            size = group_layout.kept_size(contents) or group_layout.fitting_size(conf, contents)
+        except ConfigurationError:  # the check of the configuration reports it
+            return ()
+        ports = [group_layout.ports_of(conf, number) for number in range(2, size + 1)]
+        bind_host = conf.text("alluxio.worker.bind.host")
+        taken = next((port for pair in ports for port in pair if not proc.is_free(bind_host, port)), None)
+        if taken is None:
+            return tuple(rpc_port for rpc_port, _ in ports)
+        self._port_warnings.append(
+            f"The {size} workers of this large host need the ports up to {ports[-1][1]}, but {taken} is in use by "
+            f"{proc.holder_of(taken)}: stop that process, or set {SIZE_MAX}=1 before the first start."
+        )
+        return ()
 
 
 def _listened(role: str, conf: Configuration, plan: Plan) -> Iterator[tuple[Port, frozenset[int]]]:

@@ -157,7 +157,7 @@ class ServingPool:
                 await in_own_thread(process.wait, timeout_s=END_S)
             del self._running[process]
             await link.until_answered(END_S)
-        how = "did not respond and was killed" if was_silent else _how_ended(process.returncode)
+        how = "did not respond and was killed" if was_silent else how_ended(process.returncode)
         return f"Serving process {process.pid} {how}"
 
 
@@ -177,7 +177,7 @@ def _spawn(inherited: tuple[int, ...]) -> tuple[subprocess.Popen[bytes], socket.
             raise
 
 
-def _how_ended(code: int | None) -> str:
+def how_ended(code: int | None) -> str:
     if code is None:
         return "does not end after SIGKILL"
     return f"ended with exit code {code}" if code >= 0 else f"ended by signal {-code} ({signal.strsignal(-code)})"

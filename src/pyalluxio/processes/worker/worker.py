@@ -4,6 +4,9 @@
     -> pin list -> RPC port open -> registered with the leader -> ready: reports to all masters, pin list, orders to
     persist, further processes on the same port
 
+On a large host, this process is the first of several workers, and starts the others once it has found its blocks
+(`further_workers.py`).
+
 SIGTERM and SIGINT end it gracefully: no new calls, a few seconds for running ones, directories released. Blocks stay.
 """
 
@@ -14,10 +17,10 @@ import gc
 import logging
 import signal
 import time
-from collections.abc import Coroutine, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from contextlib import AsyncExitStack, nullcontext, suppress
 from functools import partial
-from typing import Any
+from typing import Any, TypeVar
 
 import uvloop
 
@@ -36,14 +39,16 @@ from pyalluxio.processes import process_service
 from pyalluxio.processes.freed_memory import giving_back, keep_freed_memory
 from pyalluxio.processes.local import ready
 from pyalluxio.processes.process_service import ProcessService
+from pyalluxio.processes.setup import group_layout
 from pyalluxio.processes.setup.memory_folder import refuse_foreign
-from pyalluxio.processes.worker import serving_pool, worker_port
+from pyalluxio.processes.worker import further_workers, group_size, serving_pool, worker_port
 from pyalluxio.processes.worker.data_path import DataPath
-from pyalluxio.processes.worker.disks import open_disks
+from pyalluxio.processes.worker.disks import Disks, open_disks
 from pyalluxio.processes.worker.master_sync import MasterSync
 from pyalluxio.processes.worker.serving_pool import ServingPool
 from pyalluxio.processes.worker.superusers import superusers_of_worker
 from pyalluxio.processes.worker.worker_port import STOP_GRACE_S, Port, Settings
+from pyalluxio.ufs.objects import upload_buffer
 from pyalluxio.web import worker_app
 from pyalluxio.web.auth.access import Guard
 from pyalluxio.web.server import WebServer, bind
@@ -77,6 +82,8 @@ from pyalluxio.worker.rpc.storage_check_service import StorageCheckService
 from pyalluxio.worker.status import WorkerStatus
 
 log = logging.getLogger(__name__)
+
+Result = TypeVar("Result")
 
 IS_NEW_TIMEOUT_S = 2.0
 # A starting cluster has its leader within seconds; after a longer outage the masters are called less often.
@@ -124,6 +131,10 @@ async def _serve(conf: Configuration) -> None:
     async with AsyncExitStack() as on_exit:
         # Opened first, so that they show what a missing worker waits for.
         pages, web_port, are_pages_guarded = _open_pages(conf, on_exit)
+        further = pages.further = further_workers.FurtherWorkers()
+        on_exit.push_async_callback(further.stop)
+        if further_workers.is_further_worker():
+            further_workers.answer_first_worker(pages, on_exit)
         membership = Membership()
         to_masters = channel_options(conf)._replace(more_headers=membership.headers)
         link = MasterLink(LeaderFinder.of(conf, master_rpc_addresses(conf), channel_options(conf)), to_masters)
@@ -132,9 +143,10 @@ async def _serve(conf: Configuration) -> None:
         if conf.boolean(SECURE) and not are_pages_guarded:
             raise ConfigurationError(f"The masters are in secure mode: set {SECURE}=true on this worker, too.")
         refuse_foreign(conf)
+        disks = await _open_own_share(pages, link, further, on_exit)
+        conf = pages.conf
         process_count = serving_pool.process_count(conf)
 
-        disks = await open_disks(conf, on_exit)
         membership.begin(disks.identity, disks.blocks)
         metrics = WorkerMetrics()
         metrics.watch(disks.blocks.store)
@@ -168,14 +180,37 @@ async def _serve(conf: Configuration) -> None:
         pages.status = WorkerStatus(conf, disks.blocks, metrics, masters.reporting, rpc_address, times, processes=pool)
         data.persister.start()
         on_exit.push_async_callback(data.persister.close)
-        ready.announce(rpc=rpc_address, web=f"{masters.address.host}:{web_port}")
         log.info("Serving blocks on %s, pages on port %d", rpc_address, web_port)
         pool.start()
         OF_THIS_PROCESS.serving_pids = pool.pids
         renewals.identify(f"{masters.worker_id()} at {rpc_address}")
         # First, since recalls are no longer answered.
         on_exit.push_async_callback(lambda: renewals.close(disks.index.folder, disks.index.stop_timeout_s))
-        await _all_of(pool.watch(), catalog.run(), *masters.loops(), *data.loops(server), *disks.loops(conf))
+        on_exit.callback(further.terminate)
+        group = further.watch(partial(ready.announce, rpc=rpc_address, web=f"{masters.address.host}:{web_port}"))
+        await _all_of(group, pool.watch(), catalog.run(), *masters.loops(), *data.loops(server), *disks.loops(conf))
+
+
+async def _open_own_share(
+    pages: WorkerPages, link: MasterLink, further: further_workers.FurtherWorkers, on_exit: AsyncExitStack
+) -> Disks:
+    """Open this worker's directories. A large host is divided first, and `pages.conf` then has this worker's share."""
+    of_host = pages.conf
+    serving_pool.process_count(of_host)
+    size = group_size.GroupSize(1)
+    if not further_workers.is_further_worker():
+        size = await _until_it_works(partial(group_size.decide, of_host, link), "count this host's workers", pages)
+    if size.worker_count == 1:
+        return await open_disks(of_host, on_exit)
+    log.info("This host divides its cache among %d workers, of which this is the first", size.worker_count)
+    own, *others = group_layout.shares(of_host, size.worker_count)
+    conf = pages.conf = of_host.with_overrides(own)
+    upload_buffer.OF_THIS_PROCESS.configure(conf.size_bytes(upload_buffer.PROPERTY), conf.items(upload_buffer.FOLDERS))
+    disks = await open_disks(conf, on_exit)  # first, since its locks keep a second group from starting
+    if size.is_new:
+        await group_size.record(of_host, size.worker_count)
+    further.start(of_host, others)
+    return disks
 
 
 def _open_pages(conf: Configuration, on_exit: AsyncExitStack) -> tuple[WorkerPages, int, bool]:
@@ -305,14 +340,13 @@ async def _with_cluster_defaults(pages: WorkerPages, link: MasterLink) -> Config
     return conf.with_cluster_defaults(found)
 
 
-async def _until_it_works(attempt: Any, what: str, pages: WorkerPages) -> None:
+async def _until_it_works(attempt: Callable[[], Awaitable[Result]], what: str, pages: WorkerPages) -> Result:
     """Repeat while no master answers, for at most `alluxio.worker.master.connect.retry.timeout`; the page says so."""
     timeout_ms = pages.conf.duration_ms("alluxio.worker.master.connect.retry.timeout")
     retry = Retry(START_RETRY._replace(duration_max_ms=timeout_ms))
     while True:
         try:
-            await attempt()
-            return
+            return await attempt()
         except AlluxioError as error:
             if not is_retryable(error, RETRYABLE_AT_START):
                 raise

@@ -105,6 +105,7 @@ RULES: Final[dict[str, dict[Rule, str]]] = {
     "pyalluxio.storage.FetchedObjectService": {NODE: "ReportAttributes"},
     "pyalluxio.storage.StorageLimitService": {NODE: "TakeAllowance"},
     "pyalluxio.block.GrantService": {NODE: "Authorize"},
+    "pyalluxio.block.GroupService": {NODE: "SizeGroup"},
     "pyalluxio.lease.LeaseService": {NODE: "GetPage OpenFiles RenewLease ReportReads"},
     "pyalluxio.change.ChangeService": {NODE: "AskAndTell", WRITER: "ReportDoubt"},
     "pyalluxio.lease.OwnerService": {
