@@ -57,6 +57,7 @@ def test_programs_that_few_seeds_have(cache: site.Site) -> None:
         Step(OTHER, "write", "b"),
     ]
     empty_upload = [Step("endpoint", "begin", "a", number=1), Step("endpoint", "complete", "a", number=1)]
+    begun = Step("endpoint", "begin", "a", size=9, number=1)
     of_endpoint = [Step("endpoint", "write", "a", size=9), Step("mount", "chown", "a", number=1)]
     append = Step("mount", "append", "a", size=9, number=2)
     edit = append._replace(call="edit")
@@ -99,6 +100,9 @@ def test_programs_that_few_seeds_have(cache: site.Site) -> None:
             "bucket", [*ended_folder, Step(OTHER, "write", "b", number=4), Step("endpoint", "stat", "b", number=5)]
         ),
         generate(3798719039),
+        Program(
+            "bucket", [below._replace(by=OTHER), begun, below._replace(call="delete"), begun._replace(call="complete")]
+        ),
         Program("folder", [*two_names, Step("endpoint", "write", "a", size=5, number=4, options=("if_match",))]),
     ]
     assert [str(each) for result in running.run_all(cache, programs) for each in result.findings] == []

@@ -29,7 +29,7 @@ from pyalluxio.client.write.passed_parts import AssembledWrite
 from pyalluxio.errors import AlluxioError, BlockIsGone, NotFound, StorageUnavailable, Unimplemented, UploadOvertaken
 from pyalluxio.proxy import file_content
 from pyalluxio.proxy.refusal import Refusal
-from pyalluxio.proxy.s3 import attributes, conditions, documents, upload_checksums, writing
+from pyalluxio.proxy.s3 import attributes, conditions, documents, hidden_objects, upload_checksums, writing
 from pyalluxio.proxy.s3.attributes import ETAG
 from pyalluxio.proxy.s3.part_files import NewPart
 from pyalluxio.proxy.s3.request import Request
@@ -150,7 +150,8 @@ async def _make_any(
 ) -> str | None:
     """Like `_make`, also for a key that no path can name. Return the bucket's ETag for such a key."""
     refusal = Refusal("InvalidRequest", "The bucket no longer takes this key beside its twin: choose another key.")
-    if not upload.is_hidden:
+    # The twin of a key may have gone since its upload began.
+    if not (upload.is_hidden and await hidden_objects.may_be_hidden(request.fs, request.address)):
         try:
             await _make(request, store, upload, parts, xattr)
             return None

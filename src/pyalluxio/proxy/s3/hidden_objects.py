@@ -50,6 +50,11 @@ async def has_twin(fs: AsyncFileSystem, address: Address) -> bool:
     return found.is_directory != address.is_folder
 
 
+async def may_be_hidden(fs: AsyncFileSystem, address: Address) -> bool:
+    """Return whether an object with content cannot be a file under this key."""
+    return address.is_odd or address.is_folder or await has_twin(fs, address)
+
+
 async def find(fs: AsyncFileSystem, address: Address, **options: bool) -> HiddenObject | None:
     """Return the object that the storage has under a key; `options` are those of `hidden_keys.describe`."""
     try:

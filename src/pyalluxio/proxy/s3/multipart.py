@@ -66,7 +66,7 @@ async def begin(request: Request) -> None:
 async def _is_hidden(request: Request, xattr: Mapping[str, bytes]) -> bool:
     """Return whether the object will pass to the bucket under a key that no path can name. Its parts are staged."""
     address = request.address
-    if not (address.is_odd or address.is_folder or await hidden_objects.has_twin(request.fs, address)):
+    if not await hidden_objects.may_be_hidden(request.fs, address):
         return False
     await request.bucket()
     return await hidden_objects.is_taken(request.fs, address, xattr)
