@@ -370,6 +370,21 @@ def test_a_backup_stays_with_its_cache_and_restores_it(user: User, service: OddS
 
 
 @pytest.mark.full
+def test_up_gives_a_restored_storage_its_keys_again(user: User, service: OddService, bucket: str) -> None:
+    """It reported success and changed nothing, since it remembered the same keys."""
+    refusal = s3_error(403, "InvalidAccessKeyId")
+    service.answer(lambda request: "=OWN/" not in request.headers.get("authorization", ""), refusal)
+    (keys := user.home / "keys").write_text(f"s3a.accessKeyId=OWN\ns3a.secretKey={SECRET}\n")
+    user.up(f"s3://{bucket}", "--option", f"@{keys}")
+    user.alluxio("journal", "backup")
+    user.alluxio("down")
+    user.alluxio("journal", "restore", *(user.folder / "backups").glob("*.gz"), "--yes")
+    assert put(user, f"{bucket}/new") != 200
+    user.up(f"s3://{bucket}", "--option", f"@{keys}")
+    assert put(user, f"{bucket}/new") == 200
+
+
+@pytest.mark.full
 def test_public_bucket(user: User, s3: S3Server, service: OddService) -> None:
     """A newcomer without an account tries a public data set."""
     bucket = s3.new_bucket()
@@ -612,6 +627,10 @@ def test_a_second_bucket_with_other_keys(user: User, s3: S3Server, service: OddS
         assert "Only what is cached" in user.up(*words, "--profile", "", AWS_ACCESS_KEY_ID="LAB")
         assert "with the credentials of this shell" in user.up(AWS_ACCESS_KEY_ID="LAB", AWS_SESSION_TOKEN="next")
         assert put(user, f"{second}/runs/next") == 200
+
+        user.alluxio("fs", "unmount", f"/{bucket}")  # nor must one that is gone
+        printed = user.up(*words, AWS_ACCESS_KEY_ID="LAB", AWS_SESSION_TOKEN="last")
+        assert "with the credentials of this shell" in printed and bucket not in printed
 
 
 def test_crashed_processes_return_and_the_status_says_so(user: User, bucket: str) -> None:

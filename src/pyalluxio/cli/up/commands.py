@@ -414,6 +414,7 @@ def _start(
     failures: list[tuple[Storage, AlluxioError]] = []
     endangered, is_proven = [], False
     if (is_renewed or not has_servers) and (cache.cluster is None or cache.cluster.workers):
+        cache.refresh_storages()  # one that was unmounted has no say
         for each in cache.storages.values():
             try:
                 if new is None or new.uri != each.uri:

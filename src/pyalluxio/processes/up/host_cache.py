@@ -35,6 +35,7 @@ from pyalluxio.concurrency.shielding import wait_for
 from pyalluxio.conf import up_cluster
 from pyalluxio.conf.addresses import master_rpc_addresses
 from pyalluxio.conf.computed import affordable_processes
+from pyalluxio.conf.table import is_secret
 from pyalluxio.errors import (
     AlluxioError,
     ConfigurationError,
@@ -521,12 +522,9 @@ class HostCache:
 
     def reaches(self, storage: Storage) -> bool:
         """Return whether the running cache can use a storage, with the credentials that it has."""
-        unknown = f"{storage.path}/{secrets.token_hex(8)}"  # only the storage can say that it is missing
-        try:
-            self.call(lambda fs: fs.get_status(unknown, sync_interval_ms=0), ANSWER_TIMEOUT_S)
-        except AlluxioError as error:
-            return isinstance(error, NotFound)
-        return True
+        with contextlib.suppress(AlluxioError):
+            return self.call(partial(_reaches, storage=storage), 2 * ANSWER_TIMEOUT_S)
+        return False
 
     async def attach(self, fs: AsyncFileSystem, plan: Plan | None) -> None:
         """Mount a storage beside the others, or change its settings.
@@ -545,7 +543,7 @@ class HostCache:
             shared_cluster.refuse_keys(storage, storage.options)
         if before is None or (before.uri, before.place) != (storage.uri, storage.place):
             await self._mount(fs, storage)
-        elif not before.has_options_of(storage):
+        elif not before.has_options_of(storage) or await _lacks_own_keys(fs, storage):
             await fs.update_mount(storage.path, read_only=storage.is_read_only, properties=storage.options)
         self.storages[storage.path] = storage
         await _set_defaults(fs, plan.ages)
@@ -741,6 +739,20 @@ class HostCache:
         except subprocess.TimeoutExpired:
             raise DeadlineExceeded(f"{words[-1]} was not {verb}ed within {MOUNT_TIMEOUT_S:.0f} s.") from None
         return done.stderr.strip() if done.returncode else None
+
+
+async def _reaches(fs: AsyncFileSystem, storage: Storage) -> bool:
+    unknown = f"{storage.path}/{secrets.token_hex(8)}"  # only the storage can say that it is missing
+    try:
+        await wait_for(fs.get_status(unknown, sync_interval_ms=0), ANSWER_TIMEOUT_S)
+    except (AlluxioError, TimeoutError) as error:
+        return isinstance(error, NotFound)
+    return True
+
+
+async def _lacks_own_keys(fs: AsyncFileSystem, storage: Storage) -> bool:
+    """The mount table masks keys, so only a request shows that they are gone, as after a restore."""
+    return any(map(is_secret, storage.options)) and not await _reaches(fs, storage)
 
 
 async def _set_defaults(fs: AsyncFileSystem, of_paths: Mapping[str, Mapping[str, str]]) -> None:
