@@ -5,9 +5,10 @@ from __future__ import annotations
 import asyncio
 import os
 import random
+import socket
 import ssl
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -95,6 +96,23 @@ async def test_a_handshake_has_a_deadline(tls: Tls, monkeypatch: pytest.MonkeyPa
     async with master(tls) as server:
         await asyncio.gather(*[await stall(server.port, sent) for sent in (b"", b"\x16", UNFINISHED_HELLO)])
         await until(lambda: held(server.budget) == (0, 0, 0, 0))
+
+
+@pytest.mark.parametrize("has_left", [False, True])
+async def test_no_handshake_is_made_for_a_client_that_has_left(tls: Tls, has_left: bool) -> None:
+    """After a fail-over, a busy leader answered only attempts that their clients had given up, for minutes."""
+    hello = ssl.MemoryBIO()
+    with pytest.raises(ssl.SSLWantReadError):
+        client_context(tls).wrap_bio(ssl.MemoryBIO(), hello, server_hostname=HOST).do_handshake()
+    async with master(tls, is_fair=True) as server:
+        with socket.create_connection((HOST, server.port), timeout=60) as client:
+            client.sendall(hello.read())
+            if has_left:
+                client.shutdown(socket.SHUT_WR)
+            answer = b""
+            with suppress(ConnectionResetError):
+                answer = await asyncio.to_thread(client.recv, 1)
+            assert bool(answer) != has_left
 
 
 @pytest.mark.parametrize("limit", ["connections", "memory"])

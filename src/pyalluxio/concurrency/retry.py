@@ -254,8 +254,13 @@ class Retry:
         at_s = self._clock()
         if self._looking_since_s is None:
             self._looking_since_s = at_s
-        late_s = max(0.0, at_s - self._looking_since_s - LOOK_OFTEN_MS / 1000)
-        return _jittered_s(min(LOOK_MAX_MS, self.policy.sleep_max_ms, LOOK_MS * 2 ** min(late_s, 10.0)), self._random)
+        return _jittered_s(min(self.policy.sleep_max_ms, look_ms(at_s - self._looking_since_s)), self._random)
+
+
+def look_ms(looked_s: float) -> float:
+    """Return the pause in a search for the leader that has lasted so long. It grows, since all processes search."""
+    late_s = max(0.0, looked_s - LOOK_OFTEN_MS / 1000)
+    return float(min(LOOK_MAX_MS, LOOK_MS * 2 ** min(late_s, 10.0)))
 
 
 def _jittered_s(longest_ms: float, random: Random) -> float:

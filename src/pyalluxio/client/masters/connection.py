@@ -26,9 +26,11 @@ _RECONNECT = (
     ("grpc.max_reconnect_backoff_ms", 1_000),
 )
 # Despite its name, this option is the time for making a connection. At a busy leader, a TLS handshake waits for its
-# host's turn, and giving it up only puts another one into that line. Commands still end after their 5 s.
+# host's turn, and giving it up only puts another one into that line. Commands still end after their 5 s. A large
+# host has a hundred processes of servers in that line, which wait as long as the leader does.
 _CONNECT_TIMEOUT = "grpc.min_reconnect_backoff_ms"
 CONNECT_MS, HANDSHAKE_MS = 2_000, 5_000
+SERVERS_HANDSHAKE_MS = 20_000
 
 # Block data comes in messages of 1 MB. Frames and a window of their size mean fewer wake-ups for each: 10 to 20 % less
 # processor time a gigabyte, measured on reads of 256 MB from an official worker.
@@ -76,7 +78,8 @@ def channel_options(configuration: Configuration, *, streaming: bool = False, to
         )
     group = f"alluxio.user.network.{'streaming' if streaming else 'rpc'}"
     tls = Tls.of(configuration)
-    connect_ms = CONNECT_MS if tls is None or streaming else HANDSHAKE_MS
+    handshake_ms = SERVERS_HANDSHAKE_MS if configuration.role in ("worker", "proxy", "fuse") else HANDSHAKE_MS
+    connect_ms = CONNECT_MS if tls is None or streaming else handshake_ms
     return ChannelOptions(
         user=login_user(configuration),
         impersonated=impersonated_user(configuration),

@@ -21,7 +21,7 @@ from pyalluxio.client.masters.outage import Outage, Search
 from pyalluxio.client.masters.percentages import with_percentages
 from pyalluxio.client.masters.worker_list import WorkerList
 from pyalluxio.concurrency.background import BackgroundTasks
-from pyalluxio.concurrency.retry import JITTER, Retry, RetryPolicy, now_s
+from pyalluxio.concurrency.retry import JITTER, LOOK_MAX_MS, Retry, RetryPolicy, look_ms, now_s
 from pyalluxio.concurrency.shielding import quiet_task
 from pyalluxio.errors import (
     AlluxioError,
@@ -87,7 +87,6 @@ MOUNTS_TIMEOUT_S = 30.0
 # that question itself is only busy with the call, and is asked less and less often; without a leader, soon again.
 SUSPECT_AFTER_S = 1.0
 SUSPECT_AGAIN_MAX_S = 10.0
-LOOK_AGAIN_S = 0.05
 
 
 class OwnChanges:
@@ -300,6 +299,7 @@ class MasterClient:
     async def _watch(self, search: Search, address: str, limit: asyncio.Timeout) -> None:
         """End a call's time as soon as another master than the one at `address` leads."""
         again_s = self.suspect_after_s
+        began_s = self._clock()
         try:
             while (is_still := await self._is_still(search, address)) is not False:
                 if is_still:
@@ -307,7 +307,10 @@ class MasterClient:
                 else:
                     search.looks()
                 again_s = min(SUSPECT_AGAIN_MAX_S, again_s * 2) if is_still else self.suspect_after_s
-                await asyncio.sleep(again_s if is_still else self._chance.uniform(LOOK_AGAIN_S, 2 * LOOK_AGAIN_S))
+                look_s = look_ms(self._clock() - began_s) / 1000
+                await asyncio.sleep(
+                    again_s if is_still else self._chance.uniform(look_s, min(2 * look_s, LOOK_MAX_MS / 1000))
+                )
         except Exception:
             limit.reschedule(0)
             raise

@@ -47,7 +47,7 @@ from pyalluxio.wire.server.dispatcher import Dispatcher, not_served
 from pyalluxio.wire.server.engine import Gate, ServerOptions
 from pyalluxio.wire.server.handlers import Call
 from pyalluxio.wire.server.http2.listening import listening_sockets, peer_name
-from pyalluxio.wire.server.listener import PROBE_EVERY_S, Listener, Slot
+from pyalluxio.wire.server.listener import PROBE_EVERY_S, Listener, Slot, has_hung_up
 
 log = logging.getLogger(__name__)
 
@@ -275,8 +275,14 @@ class _Link(asyncio.Protocol):
         if self._channel_id or self._intake is None or self._port.contexts is None:
             self._receive(data)
         else:
-            self._handshake = self._handshake or self._intake.before(lambda encrypted: self._receive(bytes(encrypted)))
+            self._handshake = self._handshake or self._intake.before(self._shake_hands)
             self._handshake.add(memoryview(data))
+
+    def _shake_hands(self, encrypted: memoryview) -> None:
+        if has_hung_up(self._socket.transport):
+            self.drop("it has left before its handshake")
+        else:
+            self._receive(bytes(encrypted))
 
     def _receive(self, data: bytes) -> None:
         if self._port.contexts is not None:

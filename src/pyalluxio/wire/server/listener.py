@@ -17,6 +17,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
+import select
 import socket
 import ssl
 import weakref
@@ -282,6 +283,19 @@ class Listener:
                 "files. If that limit is the reason, raise it (`ulimit -Hn`, or LimitNOFILE in systemd).",
                 *(self.port, len(self.slots), self.connections_max, open_files.limit()),
             )
+
+
+def has_hung_up(transport: asyncio.BaseTransport) -> bool:
+    """Return whether a client has closed its connection, although its last bytes may still be unread.
+
+    A handshake that has waited for its turn asks this first. After a fail-over all processes connect at once, and some
+    give up and try again. A server that answered those, too, would fall further behind with each attempt.
+    """
+    if transport.is_closing():
+        return True
+    poll = select.poll()
+    poll.register(transport.get_extra_info("socket").fileno(), select.POLLRDHUP)
+    return bool(poll.poll(0))
 
 
 def prepare(listening: socket.socket) -> None:

@@ -37,7 +37,7 @@ from pyalluxio.wire.server.http2.calls import ServedCall, Services
 from pyalluxio.wire.server.http2.connection import Connection
 from pyalluxio.wire.server.http2.frames import Violation
 from pyalluxio.wire.server.http2.listening import listening_sockets, peer_name
-from pyalluxio.wire.server.listener import Listener, Slot
+from pyalluxio.wire.server.listener import Listener, Slot, has_hung_up
 
 log = logging.getLogger(__name__)
 
@@ -396,8 +396,14 @@ class _TlsClient(_Client):
         if self._intake is None or (self._session is not None and self._session.is_established):
             self._decrypt(data)
         else:
-            self._handshake = self._handshake or self._intake.before(self._decrypt)
+            self._handshake = self._handshake or self._intake.before(self._shake_hands)
             self._handshake.add(data)
+
+    def _shake_hands(self, encrypted: memoryview) -> None:
+        if has_hung_up(self._transport):
+            self.drop("it has left before its handshake")
+        else:
+            self._decrypt(encrypted)
 
     def _decrypt(self, encrypted: memoryview) -> None:
         if self._session is None and not self._is_closing:
