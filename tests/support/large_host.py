@@ -12,9 +12,15 @@ needs_no_limits = pytest.mark.skipif(
     or any(size_bytes < MEMORY_BYTES for size_bytes in control_groups.own_limits_bytes()),
     reason="the limits of this container count, whatever is pretended",
 )
-# For a file `sitecustomize.py` in a folder of PYTHONPATH.
-PRETENCE = f"""import os
+
+
+def pretence(cores: int, memory_bytes: int) -> str:
+    """Return the text of a file `sitecustomize.py`, for a folder of PYTHONPATH."""
+    return f"""import os
 sysconf = os.sysconf
-os.cpu_count, os.sched_getaffinity = lambda: {CORES}, lambda pid: set(range({CORES}))
-os.sysconf = lambda name: {MEMORY_BYTES} // sysconf("SC_PAGE_SIZE") if name == "SC_PHYS_PAGES" else sysconf(name)
+os.cpu_count, os.sched_getaffinity = lambda: {cores}, lambda pid: set(range({cores}))
+os.sysconf = lambda name: {memory_bytes} // sysconf("SC_PAGE_SIZE") if name == "SC_PHYS_PAGES" else sysconf(name)
 """
+
+
+PRETENCE = pretence(CORES, MEMORY_BYTES)

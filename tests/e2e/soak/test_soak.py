@@ -2,6 +2,7 @@
 
     PYALLUXIO_SOAK_MINUTES=60 bin/test -s tests/e2e/soak/test_soak.py     for an hour, as `make full` does
     SEED=7 PYALLUXIO_SOAK_FAULTS=kill,pause bin/test -s ...               a certain schedule, of these faults only
+    PYALLUXIO_SOAK_CORES=16 bin/test -s ...                               one user's host is set up as on so many cores
 
 It prints each event, error and slow step as it happens, and keeps the hosts' logs. Without a variable it runs two
 minutes, which are enough for `faults.MOST_IMPORTANT`.

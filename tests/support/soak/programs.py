@@ -41,6 +41,7 @@ DOORS = ("python", "fsspec", "mount", "endpoint")
 ENDPOINT = "http://127.0.0.1:39999"
 PART_BYTES, WRITE_BYTES = 5 << 20, 1 << 20
 THREADS = 16
+DATA_SETS = ("samples/", "events/", "model/")
 LOST_AFTER_S = 20.0
 
 
@@ -55,6 +56,8 @@ def digest(data: bytes) -> str:
 class Programs:
     def __init__(self) -> None:
         self.fs, self.spec, self.folder = pyalluxio.FileSystem(), fsspec.filesystem("alluxio"), Path.home() / "lake"
+        self.read_only = Path.home() / "data"
+        self.has_read_only = self.read_only.is_mount()
         once = botocore.config.Config(retries={"total_max_attempts": 1}, max_pool_connections=THREADS)
         self.keys = key_id, secret = os.environ["DIRECT_KEYS"].split(":")
         self.s3 = botocore.session.Session().create_client(
@@ -74,7 +77,11 @@ class Programs:
         if door == "python":
             path = f"/lake/{key}"
             return self.fs.open_file(path) if mode == "rb" else self.fs.create_file(path, overwrite=True)
-        return self.spec.open(f"/lake/{key}", mode) if door == "fsspec" else (self.folder / key).open(mode)
+        return self.spec.open(f"/lake/{key}", mode) if door == "fsspec" else self._mounted(key).open(mode)
+
+    def _mounted(self, key):
+        """A large host reads its data sets through a read-only mount."""
+        return (self.read_only if self.has_read_only and key.startswith(DATA_SETS) else self.folder) / key
 
     def read(self, door, key):
         """Return the digest of a file, or None if it is missing."""
@@ -97,7 +104,7 @@ class Programs:
         elif door == "python":
             paths = [each.path for each in self.fs.list_status(f"/lake/{key}")]
         else:
-            paths = self.spec.ls(f"/lake/{key}", detail=False) if door == "fsspec" else (self.folder / key).iterdir()
+            paths = self.spec.ls(f"/lake/{key}", detail=False) if door == "fsspec" else self._mounted(key).iterdir()
         return sorted(Path(each).name for each in paths)
 
     def query(self, door, key, columns):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
+import os
 import re
 import time
 from collections import Counter, defaultdict
@@ -13,6 +14,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from tests.support import large_host
 from tests.support.churn.place import Break
 from tests.support.hosts import disks
 from tests.support.hosts.users import Site, site_before
@@ -28,13 +30,17 @@ MASTERS, OWNER, COLLEAGUE = ("h1", "h2", "h3"), "g1", "c1"
 WORKERS, USERS = (*MASTERS, OWNER), (OWNER, COLLEAGUE)
 HOSTS = (*WORKERS, COLLEAGUE)
 CHURN = "churn"
-PORTS = (19998, 19200, 29999)
+PORTS = (19998, 19200, *range(29999, 30016))
 STATE = "state/pyalluxio/up"  # on a host's disk, which is its ~/.local
 CACHE = "--cache-size 64MB"
 SETTINGS = (
     "-Dalluxio.master.metastore.inode.budget=500 -Dalluxio.master.metastore.inode.grace.period=1min "
     "-Dalluxio.master.periodic.block.integrity.check.interval=30s"  # a block can arrive after its file's deletion
 )
+# The owner's host has the processes of so many cores, with 2 GB for each, and a read-only mount.
+LARGE_CORES = int(os.environ.get("PYALLUXIO_SOAK_CORES", "0"))
+LARGE_WORKERS = LARGE_CORES // 8  # by that memory; the cache is too small for `join` to choose them itself
+_PRETEND = "cd /opt/env/lib/*/site-packages && umask 022 && cat > sitecustomize.py"
 # No outage lasts much more than a minute, so a step that takes this long hangs.
 STEP_S = 300.0
 CENSUS = (
@@ -204,7 +210,15 @@ def team_before(s3: S3Server, logs: Path) -> Iterator[Team]:
                 f"DIRECT_KEYS={KEY_ID}:{SECRET} PYTHONPATH=/mnt:/mnt/libraries:/mnt/tables "
                 "setsid -f python -m tests.support.soak.programs .local/programs > .local/programs.log 2>&1"
             )
-            site.run(OWNER, f"alluxio join {tokens['worker']} --mount ~/lake {CACHE} && {start}")
+            join = f"alluxio join {tokens['worker']} --mount ~/lake"
+            if LARGE_CORES:
+                pretence = large_host.pretence(LARGE_CORES, LARGE_CORES * (2 << 30))
+                site.host(OWNER).run_as_root(f"{_PRETEND} <<'END'\n{pretence}END")
+                printed = site.run(OWNER, f"{join} --workers {LARGE_WORKERS} --cache-size {64 * LARGE_WORKERS}MB")
+                assert f"in {LARGE_WORKERS} workers" in printed, printed
+                site.run(OWNER, f"alluxio up --mount ~/data -o ro && {start}")
+            else:
+                site.run(OWNER, f"{join} {CACHE} && {start}")
             site.run(COLLEAGUE, f"alluxio join {tokens['client']} --mount ~/lake && {start}")
             wait_until(lambda: all((team.disk(name) / "programs").exists() for name in USERS), 120, "the programs")
             yield team
