@@ -15,6 +15,8 @@ from pyalluxio.errors import AlluxioError, InvalidArgument, Status
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from pyalluxio.client.admin.workers import KnownWorker, WorkerAdministration
+
 
 # The exit codes of 2.9's `fsadmin decommissionWorker`.
 FAILED, LOST_MASTER, NOT_IDLE, LOST_WORKERS = 1, 2, 3, 10
@@ -65,25 +67,26 @@ def remove_worker(
 async def _remove(
     invocation: Invocation, names: Sequence[str], own_name: str | None, timeout_s: float, disable: bool
 ) -> int:
-    from pyalluxio.client.admin.workers import SILENT_S, WorkerAdministration, group_of, what_keeps
+    from pyalluxio.client.admin.workers import SILENT_S, WorkerAdministration, what_keeps
 
     client = master_client(invocation)
     try:
         administration = WorkerAdministration(client)
-        workers = await administration.named(names)
-        if own := next((worker for worker in workers if worker.name == own_name), None):
-            group = group_of(own, await administration.workers())
-            workers = list({worker.name: worker for worker in (*workers, *group)}.values())
-        for worker in workers:
-            await administration.remove(worker, disable=disable)
-            click.echo(f"Worker {worker.name} is out of service: new blocks go to other workers.")
         interval_s = invocation.configuration().duration_ms("alluxio.user.worker.list.refresh.interval") / 1000
-        left = await administration.until_idle(
-            workers,
-            clients_ask_every_s=interval_s,
-            timeout_s=timeout_s,
-            report=lambda one: click.echo(what_keeps(one), err=True),
-        )
+        workers: list[KnownWorker] = []
+        left: list[KnownWorker] = []
+        # A worker of a starting host may register during the wait, and then get the blocks of its neighbours.
+        while not left and (new := await _unremoved(administration, names, own_name, workers)):
+            for worker in new:
+                await administration.remove(worker, disable=disable)
+                click.echo(f"Worker {worker.name} is out of service: new blocks go to other workers.")
+            workers = list({worker.name: worker for worker in (*workers, *new)}.values())
+            left = await administration.until_idle(
+                workers,
+                clients_ask_every_s=interval_s,
+                timeout_s=timeout_s,
+                report=lambda one: click.echo(what_keeps(one), err=True),
+            )
     finally:
         await client.close()
     needed = {worker.name: worker for worker in left}
@@ -102,6 +105,19 @@ async def _remove(
                 )
         return NOT_IDLE
     return LOST_WORKERS if silent else 0
+
+
+async def _unremoved(
+    administration: WorkerAdministration, names: Sequence[str], own_name: str | None, removed: Sequence[KnownWorker]
+) -> list[KnownWorker]:
+    """Return the workers that the names stand for by now, without those that were removed."""
+    from pyalluxio.client.admin.workers import group_of
+
+    workers = await administration.named(names)
+    if own := next((worker for worker in workers if worker.name == own_name), None):
+        workers += group_of(own, await administration.workers())
+    done = {worker.name for worker in removed}
+    return list({worker.name: worker for worker in workers if worker.name not in done}.values())
 
 
 @click.command("enable-worker", context_settings=HELP_NAMES)

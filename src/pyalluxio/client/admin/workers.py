@@ -151,12 +151,9 @@ class WorkerAdministration:
 
 
 def group_of(worker: KnownWorker, workers: Sequence[KnownWorker]) -> list[KnownWorker]:
-    """Return a worker, followed by those that divide its host with it and so stop with it.
-
-    Silent ones are left out: they may be from a time when the host had more.
-    """
+    """Return a worker, followed by those that divide its host with it and so stop with it, even if they are silent."""
     group = (other for other in workers if worker.group and (other.host, other.group) == (worker.host, worker.group))
-    return [worker, *(other for other in group if other.name != worker.name and other.silent_s < SILENT_S)]
+    return [worker, *(other for other in group if other.name != worker.name)]
 
 
 def what_keeps(worker: KnownWorker) -> str:
