@@ -160,6 +160,10 @@ def test_an_older_folder_keeps_its_data_and_changes_its_workers_on_request(
     assert len(psutil.Process(user.pids()["proxy"]).children()) == large_host.CORES // 2
     assert fetches_of_an_epoch(user, service, bucket) == 0
 
+    user.alluxio("process", "remove-worker", "127.0.0.1", "--wait", "1s", code=3)  # as after a killed `up`
+    user.alluxio("up")
+    assert status_of(user)["problems"] == [] and "decommissioned" not in user.alluxio("status")
+
     for option, count in (("auto", 2), ("1", 1)):
         names = [f"{option}.tmp/{number}" for number in range(8)]  # they wait for the rename of their folder
         with client_of(user) as fs:

@@ -255,6 +255,8 @@ def up(
             cache_settings.publish(cache, given)
         if demo:
             slow_storage.write_sample(folder / DEMO)
+        if was_running:
+            cache.call(partial(shared_cluster.end_drain, cluster=cache.existing))
         cache.call(cache.read_storages)
         if request and cache.storages != before.storages:  # for example, another `up` had the lock first
             plan = settings.plan(request, cache.storages.values(), prepare)

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from pyalluxio import conf
 from pyalluxio.client.admin import quorum
 from pyalluxio.client.admin.quorum import QuorumAdministration
-from pyalluxio.client.admin.workers import KnownWorker, WorkerAdministration, what_keeps
+from pyalluxio.client.admin.workers import DECOMMISSIONED, KnownWorker, WorkerAdministration, what_keeps
 from pyalluxio.client.masters.connection import channel_options
 from pyalluxio.concurrency.shielding import wait_for
 from pyalluxio.conf.addresses import master_rpc_addresses
@@ -210,18 +210,10 @@ async def drain(fs: AsyncFileSystem, cluster: LocalCluster, wait_s: float, repor
     """
     host = cluster.workers[0].host
     workers = WorkerAdministration(fs.context.master)
-
-    async def take_out(*, is_cancelled: bool) -> None:
-        if cluster.is_shared:  # a host that is only a worker may not administer
-            await ask(fs, "DrainHost", host=host, is_cancelled=is_cancelled)
-            return
-        for worker in await workers_at(fs, host):
-            await (workers.enable(worker) if is_cancelled else workers.remove(worker, disable=False))
-
     report("Moving the data that only this host has ...")
     refresh_s = fs.configuration.duration_ms("alluxio.user.worker.list.refresh.interval") / 1000
     try:
-        await take_out(is_cancelled=False)
+        await _take_out(fs, cluster, is_cancelled=False)
         needed = await workers.until_idle(
             await workers_at(fs, host), clients_ask_every_s=refresh_s, timeout_s=refresh_s + wait_s
         )
@@ -229,8 +221,26 @@ async def drain(fs: AsyncFileSystem, cluster: LocalCluster, wait_s: float, repor
             raise StillNeeded(what_keeps(needed[0]))
     except BaseException:
         with contextlib.suppress(AlluxioError, TimeoutError):
-            await wait_for(take_out(is_cancelled=True), LEADER_WAIT_S)
+            await wait_for(_take_out(fs, cluster, is_cancelled=True), LEADER_WAIT_S)
         raise
+
+
+async def end_drain(fs: AsyncFileSystem, cluster: LocalCluster) -> None:
+    """Put this host's workers back into service, if a command was killed while it waited for them."""
+    workers = await workers_at(fs, cluster.workers[0].host) if cluster.workers else []
+    own_ports = ports_of(cluster.workers)
+    if any(each.state == DECOMMISSIONED and each.rpc_port in own_ports for each in workers):
+        await _take_out(fs, cluster, is_cancelled=True)
+
+
+async def _take_out(fs: AsyncFileSystem, cluster: LocalCluster, *, is_cancelled: bool) -> None:
+    host = cluster.workers[0].host
+    if cluster.is_shared:  # a host that is only a worker may not administer
+        await ask(fs, "DrainHost", host=host, is_cancelled=is_cancelled)
+        return
+    workers = WorkerAdministration(fs.context.master)
+    for worker in await workers_at(fs, host):
+        await (workers.enable(worker) if is_cancelled else workers.remove(worker, disable=False))
 
 
 def keys_among(options: Mapping[str, str]) -> list[str]:
