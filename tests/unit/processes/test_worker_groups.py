@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+import errno
 import json
 import os
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
 from pyalluxio import conf
 from pyalluxio.client import worker_groups
 from pyalluxio.client.file_info import WorkerAddress, WorkerInfo
-from pyalluxio.errors import InvalidArgument
+from pyalluxio.errors import ConfigurationError, InvalidArgument
 from pyalluxio.processes import local_cluster
 from pyalluxio.processes.local.worker_shares import PROCESSES, SIZE_MAX, UPLOAD_MEMORY, workers_beside
 from pyalluxio.processes.master.group_service import GRANT_MS, GroupService
@@ -20,6 +22,7 @@ from pyalluxio.processes.setup.group_layout import Content
 from pyalluxio.processes.up import fitting, sizes
 from pyalluxio.processes.up.host_cache import HostCache
 from pyalluxio.processes.up.sizes import GB, MB, QUOTA
+from pyalluxio.processes.worker import group_size
 from pyalluxio.processes.worker.worker import _address
 from pyalluxio.worker.disk.tier_config import tier_directories
 from pyalluxio.worker.masters.spare_replicas import _candidates
@@ -170,6 +173,17 @@ def test_a_directory_says_how_many_workers_have_used_it(tmp_path: Path) -> None:
     if os.geteuid() == 0:
         os.chown(tmp_path / group_layout.name_of(3), 54321, -1)
         assert size({}) == 2, "another user has made that folder"
+
+
+async def test_a_failing_disk_does_not_make_a_host_run_one_worker(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """After its repair, the unstored files of all further workers were missing."""
+    monkeypatch.setattr(group_layout, "numbers_in", Mock(side_effect=OSError(errno.EIO, "Input/output error")))
+    with pytest.raises(ConfigurationError, match="cannot be read"):
+        await group_size.decide(by_hand(tmp_path, 64, 512, {}), Mock())
+    for host in (by_hand(tmp_path, 64, 512, {SIZE_MAX: "1"}), by_hand(tmp_path, 8, 32, {})):
+        assert (await group_size.decide(host, Mock())).worker_count == 1
 
 
 def test_hosts_that_start_together_share_the_limit_of_the_cluster() -> None:

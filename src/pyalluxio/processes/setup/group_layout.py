@@ -51,10 +51,15 @@ class Content(NamedTuple):
 
     size             of the group; 1 if it cannot be divided, and None if any size is still possible
     in_memory_bytes  its quota, if it is on a file system in memory
+    is_unreadable    its disk fails, so it may have the folders of any number of workers
     """
 
     size: int | None
     in_memory_bytes: int = 0
+    is_unreadable: bool = False
+
+
+UNREADABLE: Final = Content(None, is_unreadable=True)
 
 
 def name_of(number: int) -> str:
@@ -100,7 +105,7 @@ def examine(directory: Directory) -> Content:
             return Content(1)
         return Content(None, directory.quota_bytes if file_system_type(str(existing)) in ("tmpfs", "ramfs") else 0)
     except OSError:
-        return Content(1)
+        return UNREADABLE
 
 
 def _was_used(storage: Path) -> bool:

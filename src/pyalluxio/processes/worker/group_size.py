@@ -39,12 +39,18 @@ class GroupSize(NamedTuple):
 
 async def decide(conf: Configuration, link: MasterLink) -> GroupSize:
     """Return the size of this host's group. Raises ConfigurationError, and the errors of a call to the leader."""
-    contents = await asyncio.gather(*map(_examined, group_layout.directories(conf)))
+    directories = group_layout.directories(conf)
+    contents = await asyncio.gather(*map(_examined, directories))
     if (kept := group_layout.kept_size(contents)) is not None:
         return GroupSize(kept)
     fitting = group_layout.fitting_size(conf, contents)
     if fitting == 1:
         return GroupSize(1)
+    if failed := [str(each.path) for each, content in zip(directories, contents, strict=True) if content.is_unreadable]:
+        raise ConfigurationError(
+            f"{', '.join(failed)} cannot be read, and no other directory says among how many workers this host's cache "
+            f"is divided. Repair the disk or remove it from `dirs.path`, or set {SIZE_MAX}=1 to start one worker."
+        )
     try:
         granted = await _granted(conf, link, fitting)
     except FailedPrecondition as error:
@@ -65,7 +71,7 @@ async def _examined(directory: Directory) -> Content:
     try:
         return await in_own_thread(group_layout.examine, directory, timeout_s=DISK_TIMEOUT_S)
     except TimeoutError:
-        return Content(1)
+        return group_layout.UNREADABLE
 
 
 async def _granted(conf: Configuration, link: MasterLink, count: int) -> int:

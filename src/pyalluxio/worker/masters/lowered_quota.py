@@ -74,7 +74,8 @@ async def settle(blocks: LocalBlocks, link: MasterLink, is_own: Callable[[Any], 
                     f"The quota of {blocks.files.directory(location)} is too small for the blocks that exist only "
                     f"here, such as block {found.block_id} of file {file_id_of_block(found.block_id)}. None of them "
                     "was deleted. Restore the old quota and run `process remove-worker` before you lower it, or delete "
-                    "all blocks with `cache format`."
+                    "all blocks with `cache format`. Beside folders `worker-group-N`, a worker has only its share of "
+                    "the quota: raise that until the share suffices."
                 )
             if found.is_pinned:
                 blocks.store.pin_at_creation(file_id_of_block(found.block_id))
