@@ -14,6 +14,7 @@ import os
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
 from functools import lru_cache, partial
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from unittest.mock import NonCallableMock
 
@@ -34,6 +35,7 @@ from pyalluxio.master.rpc.meta_service import MasterStatus
 from pyalluxio.master.rpc.security.node_admission import WorkerAdmission
 from pyalluxio.master.state import features
 from pyalluxio.obs import request_id
+from pyalluxio.obs.waits import LoopTime
 from pyalluxio.path import ROOT
 from pyalluxio.processes.master.master_services import Parts, handlers
 from pyalluxio.processes.worker import disks as worker_disks
@@ -144,6 +146,7 @@ def replacements(cluster: Cluster, after_run: ExitStack) -> list[Change]:
         (system_calls, "open_unnoticed", lambda path, flags, _: cluster.disks.system_calls()["open"](path, flags)),
         (system_calls, "is_in_page_cache", lambda *_: True),
         (system_calls, "map_file", lambda *_: 0),
+        (LoopTime.__init__, "__defaults__", (Path(os.devnull),)),  # or workers would report this machine's load
         (hit_log, "os", os),
         (saved_folder, "os", os),  # LMDB writes to its descriptors
         (worker_port, "die", lambda error: cluster.fail(error, current().name)),
