@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Protocol, Self, TypeVar
 from pyalluxio.client.admin.workers import (
     DECOMMISSIONED,
     IN_SERVICE,
+    SILENT_S,
     KnownWorker,
     WorkerAdministration,
     group_of,
@@ -135,7 +136,9 @@ class RollingRestart:
                 self.report(f"{member.host}: its worker is {worker.state.lower()} and is skipped")
                 self.left.remove(member)
                 continue
-            group = [each for each in group_of(worker, [*known.values()]) if each.state in (IN_SERVICE, DECOMMISSIONED)]
+            # A silent one may be from a time when the host had more. A restart keeps its blocks anyway.
+            heard = [each for each in known.values() if each.silent_s < SILENT_S]
+            group = [each for each in group_of(worker, heard) if each.state in (IN_SERVICE, DECOMMISSIONED)]
             if not any(other.state == IN_SERVICE for other in known.values() if other not in group):
                 raise self._stopped(
                     f"No other worker is in service that could replace that of {member.host}; `process restart "
