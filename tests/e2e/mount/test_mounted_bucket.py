@@ -285,6 +285,15 @@ def test_a_rename_takes_three_requests_and_a_deletion_one(folder: Folder) -> Non
     assert not [key for key in folder.service.keys(folder.bucket) if folder.here.name in key]
 
 
+def test_a_name_that_another_program_has_just_taken_is_refused_at_the_open(folder: Folder) -> None:
+    """A shell ignores the error of `close`, so two jobs both believed that they held the lock."""
+    folder.listed(b"data")
+    assert not (folder.here / "lock").exists()
+    folder.put("lock", b"other")
+    assert subprocess.run(["bash", "-c", "set -C; echo mine > lock"], cwd=folder.here, check=False).returncode
+    assert folder.stored("lock") == b"other"
+
+
 def test_a_first_look_into_a_large_folder_lists_one_page(folder: Folder) -> None:
     """A program that only looks whether a folder is empty must not pay for more."""
     keys = [f"{name}/{number:04}.csv" for name in ("probed", "large") for number in range(1005)]

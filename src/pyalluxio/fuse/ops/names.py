@@ -20,7 +20,7 @@ from pyalluxio.client.object_attributes import with_attributes
 from pyalluxio.client.options import first_operation_id
 from pyalluxio.client.write.whole_file import MayHaveWon, write_whole
 from pyalluxio.concurrency.shielding import wait_for
-from pyalluxio.errors import Aborted, AlreadyExists, FailedPrecondition, InvalidArgument, NotFound
+from pyalluxio.errors import Aborted, AlluxioError, AlreadyExists, FailedPrecondition, InvalidArgument, NotFound
 from pyalluxio.fuse.inodes import links
 from pyalluxio.fuse.inodes.attributes import MTIME, REQUEST, SYMLINK, Attributes
 from pyalluxio.fuse.inodes.linked_folders import FOLLOWED, is_link
@@ -157,6 +157,9 @@ class Names:
                 handle_id = self._files.open_created(node, None, caller.pid)
                 await self._files.begin(handle_id, flags & ~os.O_TRUNC)
                 return node, handle_id
+            if is_conditional:  # the storage decides at `close`, but a shell ignores that error
+                with contextlib.suppress(AlluxioError):
+                    await tree.fs.get_status(path, sync_interval_ms=0)
             writer = await tree.fs.create_file(
                 path, mode=mode & 0o777, umask=umask, overwrite=False, weak=not is_conditional
             )
