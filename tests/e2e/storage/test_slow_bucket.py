@@ -98,8 +98,9 @@ def test_reads_and_writes_outlast_their_timeouts(front, hasty):
     status = hasty.get_status(f"{top}/slow-read", sync_interval_ms=0)
     with hasty.open_file(status.path, status=status) as file, held(front, is_transfer) as (seen, pool):
         reading = pool.submit(file.read)
+        # A mode of its own keeps the small file from its path's worker, which leaves a slow change to the leader.
         writes = [
-            pool.submit(hasty.write_bytes, f"{top}/slow-{len(data)}", data, write_type="CACHE_THROUGH")
+            pool.submit(hasty.write_bytes, f"{top}/slow-{len(data)}", data, write_type="CACHE_THROUGH", mode=0o600)
             for data in (SMALL, DATA)
         ]
         wait_until(lambda: len(seen) >= 3)
