@@ -157,7 +157,9 @@ class Names:
                 handle_id = self._files.open_created(node, None, caller.pid)
                 await self._files.begin(handle_id, flags & ~os.O_TRUNC)
                 return node, handle_id
-            if is_conditional:  # the storage decides at `close`, but a shell ignores that error
+            # The storage decides a condition at `close`, but a shell ignores that error. So the leader first compares
+            # the name with the storage, and then refuses the creation itself. Only that effect is wanted here.
+            if is_conditional:
                 with contextlib.suppress(AlluxioError):
                     await tree.fs.get_status(path, sync_interval_ms=0)
             writer = await tree.fs.create_file(
