@@ -16,6 +16,7 @@ from pyalluxio.client import silent_workers
 from pyalluxio.client.masters import master_client
 from pyalluxio.client.settings import Settings
 from pyalluxio.errors import DeadlineExceeded
+from pyalluxio.worker.objects.requests import HEAD_TIMEOUT_S
 from tests.support.e2e import cluster, proxy
 from tests.support.e2e.bucket_front import Front
 from tests.support.e2e.worker_processes import until_serving
@@ -110,6 +111,17 @@ def test_reads_and_writes_outlast_their_timeouts(front, hasty):
         writing.result()
         assert front.content(f"slow-{len(data)}") == data
     assert sorted(request.method for request in seen) == ["GET", "PUT", "PUT"]
+
+
+def test_a_small_write_that_its_worker_gives_up_is_stored_once(front):
+    """The leader's route takes over. It finds the object whose reply is late, and must not send it again."""
+    with held(front, is_transfer) as (seen, pool):
+        writing = pool.submit(front.fs.write_bytes, f"/{front.name}/slow", SMALL, write_type="CACHE_THROUGH")
+        wait_until(lambda: seen)
+        outlast(HEAD_TIMEOUT_S + 2 * TIMEOUT_S)
+    writing.result()
+    assert [request.method for request in seen].count("PUT") == 1
+    assert front.content("slow") == SMALL == front.fs.read_bytes(f"/{front.name}/slow")
 
 
 def test_a_rename_outlasts_the_deadline_of_calls(front, monkeypatch):
