@@ -16,7 +16,7 @@ from pyalluxio.client import silent_workers
 from pyalluxio.client.masters import master_client
 from pyalluxio.client.settings import Settings
 from pyalluxio.errors import DeadlineExceeded
-from pyalluxio.worker.objects.requests import HEAD_TIMEOUT_S
+from pyalluxio.wire.owned_changes import SEND_S
 from tests.support.e2e import cluster, proxy
 from tests.support.e2e.bucket_front import Front
 from tests.support.e2e.worker_processes import until_serving
@@ -118,7 +118,7 @@ def test_a_small_write_that_its_worker_gives_up_is_stored_once(front):
     with held(front, is_transfer) as (seen, pool):
         writing = pool.submit(front.fs.write_bytes, f"/{front.name}/slow", SMALL, write_type="CACHE_THROUGH")
         wait_until(lambda: seen)
-        outlast(HEAD_TIMEOUT_S + 2 * TIMEOUT_S)
+        outlast(SEND_S + 2 * TIMEOUT_S)
     writing.result()
     assert [request.method for request in seen].count("PUT") == 1
     assert front.content("slow") == SMALL == front.fs.read_bytes(f"/{front.name}/slow")
