@@ -1,7 +1,8 @@
 """Longer waits for all processes of a test that counts requests; see the fixture `patient`.
 
-After each of these short waits, a read takes another way: a hedge, the leader, or gRPC. That is right for users,
-but a pause of the machine would change the counts. A process gets the values when it imports their module.
+After each of these short waits, a read or a small write takes another way: a hedge, the leader, or gRPC. That is
+right for users, but a pause of the machine would change the counts. A process gets the values when it imports their
+module.
 """
 
 from __future__ import annotations
@@ -14,11 +15,14 @@ from types import ModuleType
 OF_CLIENTS = {
     "pyalluxio.client.hits": {"TIMEOUT_S": 30, "FIRST_LIST_WAIT_S": 30},
     "pyalluxio.client.silent_workers": {"REPLICA_AFTER_S": 30, "STORAGE_AFTER_S": 60},
+    "pyalluxio.client.write.owned": {"REPLY_S": 30},
     "pyalluxio.wire.links.read_links": {"OPEN_WAIT_S": 30, "OPEN_TIMEOUT_S": 30},
 }
 WAITS = OF_CLIENTS | {
     "pyalluxio.ufs.objects.hedged_requests": {"TICK_S": 30},
     "pyalluxio.wire.blocks.read_frames": {"STORAGE_WAIT_S": 30},
+    "pyalluxio.worker.objects.change_calls": {"CALL_S": 10},
+    "pyalluxio.worker.objects.changes": {"PREPARE_S": 15},
     "pyalluxio.worker.objects.questions": {"TIMEOUT_S": 30},
     "pyalluxio.master.rpc.files.openings": {"BUCKET_WAIT_S": 20},
 }
