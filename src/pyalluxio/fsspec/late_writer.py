@@ -1,6 +1,7 @@
 """A file whose creation waits for a moment, so that the worker of its path can store it if it is small and closed soon.
 
 Rule 1: only a folder that has just taken a file of this client allows that. So a wrong path fails at `open`.
+        Files that are opened together with the first one wait for its creation.
 Rule 2: the file is created by its first full block, after WAIT_S, or before its file system deletes or moves anything.
         From then on it is a file like any other, which a deletion, a rename or an unmount ends.
 """
@@ -32,12 +33,23 @@ _uncreated: WeakKeyDictionary[AsyncFileSystem, set[LateWriter]] = WeakKeyDiction
 async def open_file(fs: AsyncFileSystem, path: str, options: dict[str, Any]) -> AsyncFileWriter | LateWriter:
     """Return the writer of a new file; `options` are those of `create_file`."""
     path = fs._new_path(path)
+    changes = fs.owned_changes
     is_plain = options.get("overwrite") and options.keys() <= _PLAIN_OPTIONS
-    if is_plain and await fs.owned_changes.expects_to_write(path, options.get("write_type")):
-        return LateWriter(fs, path, options)
+    if not (is_plain and await changes.may_write(path, options.get("write_type"))):
+        return await fs.create_file(path, **options)
+    if not changes.is_writable(path) and not await changes.wait_for_first_write(path):
+        with changes.first_write(path):
+            return await _create_now(fs, path, options)
+    return LateWriter(fs, path, options) if changes.is_writable(path) else await _create_now(fs, path, options)
+
+
+async def _create_now(fs: AsyncFileSystem, path: str, options: dict[str, Any]) -> AsyncFileWriter:
+    """Create a file, and learn from it whether the next ones in its folder may wait."""
     writer = await fs.create_file(path, **options)
-    if is_plain and is_bucket(writer.status.ufs_path):
+    if is_bucket(writer.status.ufs_path):
         fs.owned_changes.note_writable(path)
+    else:
+        fs.owned_changes.note_unfit(path)
     return writer
 
 

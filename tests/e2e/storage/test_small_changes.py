@@ -180,6 +180,24 @@ def test_opened_files_get_no_inodes_once_their_folder_has_taken_one(bucket, monk
     assert bucket.content(KEYS[5]) == b"later"
 
 
+def test_of_files_that_are_opened_together_only_one_gets_an_inode(bucket, monkeypatch):
+    """The threads of a writer of Parquet or Zarr begin each folder at the same moment."""
+    monkeypatch.setattr(late_writer, "WAIT_S", 60)
+    files = fsspec.filesystem("alluxio", properties=bucket.servers.client | NO_PREFETCH)
+    start = threading.Barrier(len(KEYS))
+
+    def write(key):
+        start.wait()
+        with files.open(bucket.path(key), "w") as file:
+            file.write(key)
+
+    before = bucket.calls_with_inode()
+    with ThreadPoolExecutor(len(KEYS)) as threads:
+        list(threads.map(write, KEYS))
+    assert (bucket.calls_with_inode() - before)["CreateFile"] == 1
+    assert [bucket.content(key) for key in KEYS] == [key.encode() for key in KEYS]
+
+
 @pytest.mark.parametrize("how", ["rm", "rm_file", "rm -r", "mv", "unmount"])
 def test_an_open_file_does_not_undo_what_has_happened_to_its_path(bucket, monkeypatch, how):
     """Created only at its close, it brought a deleted folder back, or went to the storage below the mount point."""

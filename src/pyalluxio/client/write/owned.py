@@ -116,10 +116,17 @@ class OwnedChanges:
         """Note that the leader has let this client create a file in a bucket."""
         self._writable_s[paths.parent(path)] = self._context.clock() + WRITABLE_S
 
-    async def expects_to_write(self, path: str, write_type: str | None) -> bool:
-        """Return whether a small file would go to its worker, in a folder that has just taken another one."""
-        is_writable = self._context.clock() < self._writable_s.get(paths.parent(path), -math.inf)
-        return is_writable and path.isprintable() and await self._write_type(path, write_type) is not None
+    def note_unfit(self, path: str) -> None:
+        """Note that workers write nothing in the folder of a path."""
+        self._avoid(paths.parent(path))
+
+    def is_writable(self, path: str) -> bool:
+        """Return whether the folder of a path has just taken another file."""
+        return self._context.clock() < self._writable_s.get(paths.parent(path), -math.inf)
+
+    async def may_write(self, path: str, write_type: str | None) -> bool:
+        """Return whether a small file would go to its worker."""
+        return path.isprintable() and await self._write_type(path, write_type) is not None
 
     async def read_source(self, path: str) -> pb.Source | None:
         """Return the bucket's current version of a small object, if its worker owns it and the user may read it."""
@@ -228,6 +235,6 @@ class OwnedChanges:
             may_have_begun = is_sent and not isinstance(error, (*_NOT_BEGUN, ConnectionRefused))
             return Result(Outcome.UNANSWERED) if may_have_begun else _UNCHANGED
         if reply.obstacle == pb.Verdict.UNFIT_FOLDER:
-            self._avoid(paths.parent(path))
+            self.note_unfit(path)
         outcome = {pb.DONE: Outcome.DONE, pb.UNKNOWN: Outcome.SENT}.get(reply.outcome, Outcome.UNCHANGED)
         return Result(outcome, reply.etag, reply.obstacle == pb.Verdict.NEEDS_FOLDER)
