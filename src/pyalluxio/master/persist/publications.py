@@ -44,7 +44,6 @@ from pyalluxio.master.ops.rename import RenameRequest
 from pyalluxio.master.ops.target_write import TargetWrite
 from pyalluxio.master.ops.ufs_steps import NO_RESULTS, StepResult, UfsResults
 from pyalluxio.master.persist.bucket_uploads import BucketUploads
-from pyalluxio.master.persist.commit_delay import CommitDelay
 from pyalluxio.master.persist.reconciler import PAUSES_S, Reconciler, WaitingFiles, content_of
 from pyalluxio.master.state.inode_tree import inode_at
 from pyalluxio.ufs import Condition, ConditionFailed, UfsWriter
@@ -107,7 +106,6 @@ class Publications:
         self._waiting = waiting
         self._resync = resync
         self._leases: dict[tuple[int, int], _Lease] = {}
-        self._delay = CommitDelay()
 
     def _lease(self, key: tuple[int, int]) -> _Lease | None:
         lease = self._leases.get(key)
@@ -297,9 +295,7 @@ class Publications:
         while publication.state is State.ANNOUNCED:
             lease.granted.set_result(await self._grant(lease, lock, asks_again))
             granted, asks_again = publication.entry, True
-            granted_s = now_s()
             await self._wait(lease)
-            self._delay.request_s = now_s() - granted_s
         lease.is_over = True
         publication.on(Event.LOSE_TRACK)
         lease.fence.check()
@@ -316,8 +312,6 @@ class Publications:
         is_bucket, is_repeated = self._is_bucket(entry), publication.key in self._published.open
         if is_repeated:
             self._published.add(publication)
-        elif is_bucket:
-            await self._delay.wait(len(self._leases))
         seen_hash = await self._look_first(publication, lock, asks_again)
         has_rival = any(each is not publication for each in self._published.at(entry.path, entry.file_id))
 
@@ -445,7 +439,6 @@ class Publications:
                 self._closer.end_written(context, publication, None)
 
         if publication is not None and _has_stored(publication, completion) and self._is_bucket(publication.entry):
-            await self._delay.wait(len(self._leases))
             results = UfsResults({completion.path: _as_result(await self._reconciler.status_of_stored(publication))})
 
             def run_and_note(context: OpContext) -> None:
@@ -506,7 +499,6 @@ class Publications:
                     lease.has_news.set()
 
         if lease is not None and _has_stored(publication, completion):
-            await self._delay.wait(len(self._leases))
             found = await self._reconciler.status_of_stored(publication)
             if self._lease(publication.key) is lease and lease.lock is not None:
                 lease.expires = False
