@@ -11,6 +11,7 @@ import time
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field
+from fnmatch import fnmatch
 from itertools import pairwise
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -133,22 +134,27 @@ def processes_of(host: Host) -> Iterator[tuple[int, str]]:
 
 
 async def watch(team: Team, lives: Lives, counted: Collection[str]) -> None:
-    """Sample all processes until the run is over. The servers on the `counted` hosts also take censuses, in turns."""
-    logs, sizes = dict(ROLES.values()), {}
+    """Sample all processes until the run is over. The servers on the `counted` hosts also take censuses, in turns.
+
+    This runs in the loop that times the jobs' steps. So what the processes of a host share is read only once.
+    """
+    sizes = {}
     census_s, due_s = max(CENSUS_S_MIN, (team.ends_s - time.monotonic()) / CENSUSES), {}
     seen_s = dict[tuple[str, str, int], float]()
     while not team.is_over:
         _check_ends(team, lives, seen_s)
         for host in (host for host in HOSTS if team.site.host(host).process):
-            files = [Path(at, name) for at, _, names in os.walk(team.disk(host)) for name in names if name[0].isalpha()]
-            for pid, role in processes_of(team.site.host(host)):
+            logs = _logs_by_role(team.disk(host))
+            processes = dict(processes_of(team.site.host(host)))
+            descriptors = _descriptors(processes)
+            for pid, role in processes.items():
                 with contextlib.suppress(OSError, KeyError):  # it has just ended
                     status = dict(line.split(":", 1) for line in Path(f"/proc/{pid}/status").read_text().splitlines())
-                    own_logs = [file for file in files if file.match(logs[role])]
+                    own_logs = logs[role]
                     size = sum(file.stat().st_size for file in own_logs)
                     logged, sizes[pid] = max(0, size - sizes.get(pid, size)), size
                     memory_mb, threads = int(status["RssAnon"].split()[0]) / 1000, int(status["Threads"])
-                    use = Use(memory_mb, *_descriptors(pid), threads, logged / 1000)
+                    use = Use(memory_mb, *descriptors[pid], threads, logged / 1000)
                     life = lives[host, role, pid]
                     life.states += [_state(own_logs, life.states)] if role == MASTER else []
                     life.uses.append(use)
@@ -187,18 +193,36 @@ def _state(logs: Sequence[Path], earlier: Sequence[str]) -> str:
     return "former leader" if "leader" in earlier else "standby"
 
 
-def _descriptors(pid: int) -> tuple[int, int]:
-    """Return how many a process has outside of pools, and in them."""
-    targets, connected = [], set()
-    for link in Path(f"/proc/{pid}/fd").iterdir():
-        with contextlib.suppress(FileNotFoundError):
-            targets.append(str(link.readlink()))
+def _logs_by_role(disk: Path) -> dict[str, list[Path]]:
+    files = [(at, name) for at, _, names in os.walk(disk) for name in names if name[0].isalpha()]
+    return {role: [Path(at, name) for at, name in files if fnmatch(name, pattern)] for role, pattern in ROLES.values()}
+
+
+def _descriptors(pids: Collection[int]) -> dict[int, tuple[int, int]]:
+    """Return how many each process of one host has outside of pools, and in them. Ended ones are left out."""
+    targets = defaultdict(list)
+    for pid in pids:
+        with contextlib.suppress(OSError):
+            for link in Path(f"/proc/{pid}/fd").iterdir():
+                with contextlib.suppress(FileNotFoundError):
+                    targets[pid].append(str(link.readlink()))
+    connected = next(filter(None, map(_connections, targets)), set())
+
+    def count(own: list[str]) -> tuple[int, int]:
+        pooled = sum(each in connected or bool(re.search(r"/alluxioworker/\d+$", each)) for each in own)
+        return len(own) - pooled, pooled
+
+    return {pid: count(own) for pid, own in targets.items()}
+
+
+def _connections(pid: int) -> set[str]:
+    """Return the connected sockets in the network of a process, as the links of descriptors name them."""
+    connected = set()
     for table, state_at, state, inode_at in (("tcp", 3, "01", 9), ("tcp6", 3, "01", 9), ("unix", 5, "03", 6)):
-        with contextlib.suppress(FileNotFoundError):
+        with contextlib.suppress(OSError):
             rows = map(str.split, Path(f"/proc/{pid}/net/{table}").read_text().splitlines()[1:])
             connected |= {f"socket:[{row[inode_at]}]" for row in rows if row[state_at] == state}
-    pooled = sum(each in connected or bool(re.search(r"/alluxioworker/\d+$", each)) for each in targets)
-    return len(targets) - pooled, pooled
+    return connected
 
 
 def _collect(file: Path, life: Life) -> None:
