@@ -19,7 +19,7 @@ from tests.support.storage.odd_service import Answer, OddService, Request, odd_s
 from tests.support.storage.s3_server import S3Server
 from tests.support.waiting import wait_until
 
-pytestmark = pytest.mark.e2e
+pytestmark = [pytest.mark.e2e, pytest.mark.usefixtures("patient")]
 
 TIMEOUT_S = 60
 KEY_ID, SECRET = "s3a.accessKeyId", "s3a.secretKey"
