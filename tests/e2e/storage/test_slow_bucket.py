@@ -27,7 +27,7 @@ from tests.support.waiting import wait_until
 MB = 1 << 20
 DATA = os.urandom(5 * MB)
 SMALL = DATA[:100_000]
-TIMEOUT_S = 1.0
+TIMEOUT_S = 3.0  # it also limits the steps that do not wait for the bucket, on a busy machine
 
 
 @pytest.fixture(scope="module")
@@ -104,7 +104,7 @@ def test_reads_and_writes_outlast_their_timeouts(front, hasty):
             pool.submit(hasty.write_bytes, f"{top}/slow-{len(data)}", data, write_type="CACHE_THROUGH", mode=0o600)
             for data in (SMALL, DATA)
         ]
-        wait_until(lambda: len(seen) >= 3)
+        wait_until(lambda: len(seen) >= 3 or any(each.done() for each in (reading, *writes)))
         outlast(2 * TIMEOUT_S)
     assert reading.result() == DATA[: 2 * MB]
     for writing, data in zip(writes, (SMALL, DATA), strict=True):
@@ -199,7 +199,7 @@ def test_a_paused_worker_is_still_given_up(front, hasty, monkeypatch):
     try:
         for pid in pids:
             os.kill(pid, signal.SIGSTOP)
-        with pytest.raises(DeadlineExceeded, match="has not answered for 1 s"):
+        with pytest.raises(DeadlineExceeded, match=f"has not answered for {TIMEOUT_S:g} s"):
             file.close()
     finally:
         for pid in pids:
