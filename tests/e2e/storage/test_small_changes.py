@@ -6,10 +6,8 @@ import hashlib
 import os
 import signal
 import threading
-import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
-from functools import partial
 
 import fsspec
 import pytest
@@ -28,7 +26,6 @@ pytestmark = [pytest.mark.e2e, pytest.mark.usefixtures("patient")]
 
 NO_PREFETCH = {"alluxio.user.file.prefetch.size": "0"}  # it lists folders at times of its own
 WITH_INODE = ("CreateFile", "CompleteFile", "Remove", "CommitBlock")
-PAUSE_S = 1.4  # at least so much of a lease is always left
 KEYS = [f"set/{number:02}" for number in range(24)]
 
 
@@ -94,51 +91,30 @@ def bucket(shared):
 
 
 @pytest.mark.parametrize("by", ["python", "endpoint"])
-def test_a_small_change_takes_one_request_and_no_inode(shared, by):
-    """With an inode and two commits for each, a cluster of any size took under 200 files a second.
-
-    A machine that stands still ends the workers' leases, which rightly costs requests. So a run with other counts is
-    repeated if one of its calls has met such a pause.
-    """
-    wanted = {"new": {"PUT": len(KEYS)}, "overwrite": {"PUT": len(KEYS)}, "read": {}, "delete": {}, "leader": {}}
-    for _ in range(3):
-        with FileSystem(properties=shared[2].client | NO_PREFETCH) as fs:
-            costs, longest_s = costs_of_changes(Bucket(shared, fs), by)
-        if costs == wanted or longest_s < PAUSE_S:
-            break
-    assert costs == wanted
-
-
-def costs_of_changes(bucket, by):
-    """Return the requests about the keys in each phase, with the leader's work; and the longest call's time."""
-    times_s, read = [], {}
-
-    def timed(change, key):
-        began_s = time.monotonic()
-        change(key)
-        times_s.append(time.monotonic() - began_s)
+def test_a_small_change_takes_one_request_and_no_inode(bucket, by):
+    """With an inode and two commits for each, a cluster of any size took under 200 files a second."""
 
     def methods(change):
+        """Return the requests about the keys, and check that no change has taken the leader's route."""
+        before = bucket.calls_with_inode()
         bucket.requests()
         with ThreadPoolExecutor(4) as threads:
-            list(threads.map(partial(timed, change), KEYS))
+            list(threads.map(change, KEYS))
+        assert bucket.calls_with_inode() - before == {}
         return Counter(method for method, _, key in (each.partition(" ") for each in bucket.requests()) if key in KEYS)
 
-    def at_leader():
-        return bucket.calls_with_inode() + Counter(paths=metric(bucket.servers.master, "Master_TotalPaths"))
-
     assert bucket.names() == ["seed"]
-    before = at_leader()
-    checks = Counter(HEAD=len(bucket.servers.workers))  # each finds out whether the ETags are MD5s
-    costs = {"new": methods(lambda key: bucket.write(by, key, b"first")) - checks}
-    costs["overwrite"] = methods(lambda key: bucket.write(by, key, key.encode()))
+    path_count = metric(bucket.servers.master, "Master_TotalPaths")
+    first = methods(lambda key: bucket.write(by, key, b"first"))
+    assert first.pop("HEAD", 0) <= len(bucket.servers.workers)  # each finds out whether the ETags are MD5s
+    assert first == {"PUT": len(KEYS)}
+    assert methods(lambda key: bucket.write(by, key, key.encode())) == {"PUT": len(KEYS)}
     with FileSystem(properties=bucket.servers.client | NO_PREFETCH) as other:
-        costs["read"] = methods(lambda key: read.update({key: other.read_bytes(bucket.path(key))}))
+        read = {}
+        assert methods(lambda key: read.update({key: other.read_bytes(bucket.path(key))})) == {}
     assert read == {key: key.encode() for key in KEYS} == {key: bucket.content(key) for key in KEYS}
-    deleting = methods(lambda key: bucket.delete(by, key))
-    costs["delete"] = {method: count for method, count in deleting.items() if method not in ("HEAD", "DELETE")}
-    assert bucket.stored() == ["set/seed"]
-    return costs | {"leader": at_leader() - before}, max(times_s)
+    assert methods(lambda key: bucket.delete(by, key)).keys() <= {"HEAD", "DELETE"}
+    assert (bucket.stored(), metric(bucket.servers.master, "Master_TotalPaths")) == (["set/seed"], path_count)
 
 
 @pytest.mark.parametrize("by", ["python", "endpoint"])
