@@ -58,3 +58,18 @@ async def test_a_lost_change_is_found(kind: str, lost: str, returned: str) -> No
         names, [client], crash, alive_max_s=0.001, total_s=30, chance=random.Random(1)
     )
     assert (rounds, wrong) == (3, [lost or returned])
+
+
+async def test_a_slow_master_is_killed_only_after_it_has_acknowledged_changes() -> None:
+    class SlowNamespace(Namespace):
+        async def write_bytes(self, path: str, data: bytes, *, write_type: str) -> None:
+            await asyncio.sleep(0.02)
+            self.names.add(path)
+
+    clients, done_at_crash = [Client(CREATE, "/a"), Client(RENAME, "/b")], []
+
+    async def crash() -> None:
+        done_at_crash.append(min(client.done for client in clients))
+
+    await crash_repeatedly(SlowNamespace(), clients, crash, alive_max_s=0.001, total_s=0.01, chance=random.Random(1))
+    assert done_at_crash[0] >= 2

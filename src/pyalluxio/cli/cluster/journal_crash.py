@@ -32,6 +32,8 @@ CREATE, DELETE, RENAME = "createFile", "createDelete", "createRename"
 RENAMED = "-rename"
 KILL_TIMEOUT_S = 10.0
 ALIVE_MIN_S = 0.5
+FILES_MIN = 2
+"""Each client finishes this many files before a crash. A master that has acknowledged nothing can lose nothing."""
 
 
 class FileSystem(Protocol):
@@ -96,9 +98,12 @@ async def crash_repeatedly(
     try:
         while time.monotonic() < ends_s and not wrong:
             alive_s = chance.uniform(min(ALIVE_MIN_S, alive_max_s), alive_max_s)
-            ended, _ = await asyncio.wait(working, timeout=alive_s, return_when=asyncio.FIRST_COMPLETED)
-            for task in ended:
-                task.result()
+            goals = [(client, client.done + FILES_MIN) for client in clients]
+            # A client that makes no progress ends with an error, after its own deadline.
+            while any(client.done < goal for client, goal in goals):
+                ended, _ = await asyncio.wait(working, timeout=alive_s, return_when=asyncio.FIRST_COMPLETED)
+                for task in ended:
+                    task.result()
             await crash()
             rounds += 1
             for client in clients:
@@ -115,7 +120,7 @@ async def crash_repeatedly(
     type=click.IntRange(min=1),
     default=5,
     show_default=True,
-    help="Maximum seconds between two crashes.",
+    help="Maximum seconds between two crashes, unless a client has changed nothing yet.",
 )
 @click.option(
     "-totalTime",
@@ -172,6 +177,8 @@ def command(
     Example:
       alluxio exec testJournalCrash --total-time 60 --yes
     """
+    if creates + deletes + renames == 0:
+        raise click.UsageError("The test has 0 clients and needs 1. Raise --creates, --deletes or --renames.")
     cluster_folder.require_by_hand(invocation, "restarts its master itself: `alluxio exec basicIOTest` tests it")
     process = installed_process(invocation, "master")
     if process.running() is None:
