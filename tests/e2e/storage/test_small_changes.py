@@ -8,6 +8,7 @@ import signal
 import threading
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 
 import fsspec
 import pytest
@@ -426,6 +427,57 @@ def test_a_rename_of_its_folder_waits_for_a_write(bucket):
         goes_on.set()
         writing.result(), renaming.result()
     assert bucket.stored() == ["moved/seed", "moved/slow"]
+
+
+def test_a_listing_during_a_write_gives_its_file_no_inode(bucket):
+    """Each look at a growing data set would leave inodes, and all later changes of those files would need commits."""
+    is_stored, goes_on = threading.Event(), threading.Event()
+
+    def hold_reply(request):
+        reply = bucket.recorder.forwarded(request)
+        is_stored.set()
+        goes_on.wait(30)
+        return reply
+
+    bucket.write("python", "set/first", b"data")  # the next listing asks the bucket
+    path_count = metric(bucket.servers.master, "Master_TotalPaths")
+    before = bucket.calls_with_inode()
+    bucket.recorder.serve(bucket.is_put("set/slow"), hold_reply, times=1)
+    with ThreadPoolExecutor(1) as threads:
+        writing = threads.submit(bucket.write, "python", "set/slow", b"data")
+        assert is_stored.wait(30)
+        try:
+            listed = bucket.s3.list_objects_v2(Bucket=bucket.name, Prefix="set/", Delimiter="/")["Contents"]
+            assert [each["Key"] for each in listed] == ["set/first", "set/seed", "set/slow"]
+        finally:
+            goes_on.set()
+        writing.result()
+    bucket.write("python", "set/slow", b"later")
+    assert bucket.fs.read_bytes(bucket.path("set/slow")) == b"later"
+    assert bucket.calls_with_inode() - before == {}
+    assert metric(bucket.servers.master, "Master_TotalPaths") == path_count
+
+
+def test_the_first_writes_of_a_cluster_get_no_inodes(s3, tmp_path):
+    """Its workers have read nothing, so they have no leases. And its writers load their folders at the same time."""
+    folders = [f"deep/down/{number}" for number in range(3)]
+    keys = [f"{folder}/{number}" for number in range(4) for folder in folders]
+    with odd_service(s3.endpoint) as recorder, cluster.spread(tmp_path) as servers, ExitStack() as stack:
+        clients = [stack.enter_context(FileSystem(properties=servers.client | NO_PREFETCH)) for _ in range(4)]
+        fs = clients[0]
+        wait_until(lambda: all(each.holds_leases for each in fs._run(fs._core.context.workers(fresh=True))))
+        bucket = Bucket((s3, recorder, servers, None), fs)
+        for folder in folders:
+            s3.put(bucket.name, f"{folder}/seed", b"seed")
+        assert bucket.names() == ["seed"]  # the leader knows the bucket, as after `up`
+
+        def write(number):
+            clients[number % len(clients)].write_bytes(bucket.path(keys[number]), b"data", write_type="CACHE_THROUGH")
+
+        with ThreadPoolExecutor(len(keys)) as threads:
+            list(threads.map(write, range(len(keys))))
+        assert +bucket.calls_with_inode() == {}
+        assert [bucket.content(key) for key in keys] == [b"data"] * len(keys)
 
 
 def test_a_folder_gets_a_new_time(bucket):

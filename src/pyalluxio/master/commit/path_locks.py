@@ -43,7 +43,17 @@ _number = attrgetter("number")
 class PathLock:
     """Paths that one operation holds, or waits for."""
 
-    __slots__ = ("asked_s", "granted", "is_looked_at", "is_shared", "number", "paths", "users", "waits_for_bucket")
+    __slots__ = (
+        "asked_s",
+        "granted",
+        "is_for_worker",
+        "is_looked_at",
+        "is_shared",
+        "number",
+        "paths",
+        "users",
+        "waits_for_bucket",
+    )
 
     def __init__(
         self, number: int, paths: tuple[str, ...], granted: asyncio.Future[None], *, is_shared: bool = False
@@ -52,6 +62,7 @@ class PathLock:
         self.paths = paths
         self.granted = granted
         self.is_shared = is_shared
+        self.is_for_worker = False  # which changes an object without an inode
         self.is_looked_at = False  # a release may have unblocked it
         self.waits_for_bucket = False  # see rule 7; its holder sets it
         self.asked_s = granted.get_loop().time()
@@ -137,7 +148,7 @@ class PathLocks:
             for group in index.conflicting(top):
                 for lock in group:
                     for path in lock.paths:
-                        watch.note(path)
+                        watch.note(path, is_by_worker=lock.is_for_worker)
         self._watches.add(watch)
         return watch
 
@@ -145,9 +156,9 @@ class PathLocks:
         """End a record; a second call does nothing."""
         self._watches.discard(watch)
 
-    def _note(self, path: str) -> None:
+    def _note(self, path: str, *, is_by_worker: bool = False) -> None:
         for watch in self._watches:
-            watch.note(path)
+            watch.note(path, is_by_worker=is_by_worker)
 
     def __len__(self) -> int:
         return sum(len(index.locks) for index in (*self._granted.values(), *self._waiting.values()))
@@ -165,23 +176,27 @@ class PathLocks:
         """
         return _Holding(self, tuple(paths), timeout_s, is_shared=is_shared)
 
-    def take_if_free(self, path: str) -> PathLock | None:
+    def take_for_worker(self, path: str) -> PathLock | None:
         """Return an exclusive lock if that needs no wait; `give_back` ends it. Raises Busy."""
-        lock = self._ask((path,), is_shared=False)
-        if lock.is_granted:
-            return lock
-        self._leave(lock)
-        return None
+        lock = self._new_lock((path,), is_shared=False)
+        if not self._is_free(lock):
+            return None
+        lock.is_for_worker = True
+        self._grant(lock)
+        return lock
 
     def give_back(self, lock: PathLock) -> None:
         self._leave(lock)
 
-    def _ask(self, paths: tuple[str, ...], *, is_shared: bool) -> PathLock:
-        """Return a lock that is granted, or waits."""
+    def _new_lock(self, paths: tuple[str, ...], *, is_shared: bool) -> PathLock:
         if len(self) >= self._locks_max:
             raise Busy
         granted = asyncio.get_running_loop().create_future()
-        lock = PathLock(next(self._numbers), paths, granted, is_shared=is_shared)
+        return PathLock(next(self._numbers), paths, granted, is_shared=is_shared)
+
+    def _ask(self, paths: tuple[str, ...], *, is_shared: bool) -> PathLock:
+        """Return a lock that is granted, or waits."""
+        lock = self._new_lock(paths, is_shared=is_shared)
         if self._is_free(lock):
             self._grant(lock)
         else:
@@ -252,7 +267,7 @@ class PathLocks:
     def _grant(self, lock: PathLock) -> None:
         self._granted[lock.is_shared].add(lock)
         for path in lock.paths:
-            self._note(path)
+            self._note(path, is_by_worker=lock.is_for_worker)
         lock.granted.set_result(None)
 
     def is_held(self, path: str) -> bool:

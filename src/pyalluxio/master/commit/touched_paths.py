@@ -16,20 +16,20 @@ class TouchedPaths:
 
     def __init__(self, top: str) -> None:
         self.top = top
-        self._paths: set[str] = set()
+        self._paths: dict[str, bool] = {}  # whether only workers have changed it
 
-    def note(self, path: str) -> None:
+    def note(self, path: str, *, is_by_worker: bool = False) -> None:
         """Record a change."""
         if len(self._paths) < PATHS_MAX and (paths.has_prefix(path, self.top) or paths.has_prefix(self.top, path)):
-            self._paths.add(path)
+            self._paths[path] = is_by_worker and self._paths.get(path, True)
 
     @property
     def is_empty(self) -> bool:
         return not self._paths
 
     def has(self, path: str) -> bool:
-        """Return whether a path itself may have changed."""
-        return path in self._paths or len(self._paths) >= PATHS_MAX
+        """Return whether the leader may have changed a path itself. A worker's change ends the evidence about it."""
+        return not self._paths.get(path, True) or len(self._paths) >= PATHS_MAX
 
     def covers(self, path: str) -> bool:
         """Return whether a path, or a directory above it, may have changed."""

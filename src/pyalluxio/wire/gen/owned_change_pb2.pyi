@@ -143,6 +143,7 @@ class Verdict(_message.Message):
         HEARD: _ClassVar[Verdict.Kind]
         NEEDS_FOLDER: _ClassVar[Verdict.Kind]
         HAS_SIBLING: _ClassVar[Verdict.Kind]
+        LOCKED: _ClassVar[Verdict.Kind]
     DECLINED: Verdict.Kind
     GRANTED: Verdict.Kind
     UNFIT_FOLDER: Verdict.Kind
@@ -151,6 +152,7 @@ class Verdict(_message.Message):
     HEARD: Verdict.Kind
     NEEDS_FOLDER: Verdict.Kind
     HAS_SIBLING: Verdict.Kind
+    LOCKED: Verdict.Kind
     KIND_FIELD_NUMBER: _ClassVar[int]
     LISTEDHASH_FIELD_NUMBER: _ClassVar[int]
     kind: Verdict.Kind

@@ -57,7 +57,8 @@ from pyalluxio.worker.uploads.upload import Uploader
 
 log = logging.getLogger(__name__)
 
-ASKS_MAX = 5  # the first ones may only learn that a page or a lease is needed
+ASKS_MAX = 8  # the first ones may only learn that a page or a lease is needed, or that the path is locked
+LOCKED_PAUSE_S = 0.05
 PUTS_MAX = 3
 SIBLINGS_MAX = 64  # rows of a folder, among which one is sought that is not void
 PAUSE_S = 30.0  # after a bucket has failed or been too slow
@@ -216,6 +217,8 @@ class Changes:
                     await self._pages.have_listed(path)
                 case Verdict.NEEDS_LEASE if await self._get_lease(change):
                     pass
+                case Verdict.LOCKED:
+                    await asyncio.sleep(LOCKED_PAUSE_S)
                 case Verdict.UNFIT_FOLDER | Verdict.NEEDS_FOLDER as kind:
                     raise _Obstacle(kind)
                 case _:

@@ -22,7 +22,7 @@ WAITS = OF_CLIENTS | {
     "pyalluxio.ufs.objects.hedged_requests": {"TICK_S": 30},
     "pyalluxio.wire.blocks.read_frames": {"STORAGE_WAIT_S": 30},
     "pyalluxio.worker.objects.change_calls": {"CALL_S": 10},
-    "pyalluxio.worker.objects.changes": {"PREPARE_S": 15},
+    "pyalluxio.worker.objects.changes": {"PREPARE_S": 15, "LOCKED_PAUSE_S": 1},
     "pyalluxio.worker.objects.questions": {"TIMEOUT_S": 30},
     "pyalluxio.master.rpc.files.openings": {"BUCKET_WAIT_S": 20},
 }

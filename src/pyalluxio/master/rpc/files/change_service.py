@@ -122,8 +122,8 @@ class ChangeService:
             verdict.kind = self._judge(verdict, context, change, holder)
         if verdict.kind != Verdict.GRANTED:
             return
-        verdict.kind = Verdict.DECLINED
-        if (lock := self._master.locks.take_if_free(path)) is not None:
+        verdict.kind = Verdict.LOCKED
+        if (lock := self._master.locks.take_for_worker(path)) is not None:
             timer = asyncio.get_running_loop().call_later(LOCKED_S, self._expire, _in_doubt(change), fence)
             self._grants[path] = _Grant(change.number, lock, timer)
             verdict.kind = Verdict.GRANTED
@@ -145,6 +145,7 @@ class ChangeService:
             return Verdict.DECLINED  # the folder, or the endpoint's bucket, may be about to be stored
         if (bucket := self._metadata.keys.known_bucket(mount.mount_id)) is None:
             return Verdict.NEEDS_LEASE
+        loans = self._recalls.ledger.loans.get(holder)
         if change.isDeletion:
             if self._may_be_unseen(change):
                 return Verdict.DECLINED
@@ -153,8 +154,8 @@ class ChangeService:
             if not owned_changes.keeps_access(context, found, acl, change.mode):
                 return Verdict.UNFIT_FOLDER
             if change.row == pb.NO_ROW and (kind := self._judge_name(verdict, change, found, mount, ages)) is not None:
-                return kind
-        loans = self._recalls.ledger.loans.get(holder)
+                # Only a worker with a lease gets a page.
+                return Verdict.NEEDS_LEASE if kind == Verdict.NEEDS_PAGE and loans is None else kind
         # A claim that is still on its way belongs to a change which the lock would not stop any more.
         is_lent = change.hasLease and loans is not None and loans.claim_at(path, is_tree=False) is None
         return Verdict.GRANTED if is_lent else Verdict.NEEDS_LEASE

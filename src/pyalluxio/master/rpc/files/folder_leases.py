@@ -80,7 +80,7 @@ class FolderLeases:
             bucket = metadata.keys.known_bucket(mount.mount_id)
             if bucket is None or not self._may_lend(context, found, ages):
                 return False
-            if not (question.isForChange or self._may_exist(context, found, ages)):
+            if not (question.isForChange or self._is_worth_reading(context, found, ages)):
                 return False
             if not load_metadata.will_be_readable(context, path, bucket.implied, self._options):
                 return False
@@ -103,12 +103,12 @@ class FolderLeases:
             or found.deepest.persistence_state != PERSISTED
         ):
             return False
-        if self._master.locks.is_held(found.path):  # it may be getting an inode, and would be fetched again for that
-            return False
         return not self._master.under_storages.health(context.mounts.mount_of(found.path).mount_id).is_away
 
-    def _may_exist(self, context: ReadContext, found: Lookup, ages: Ages) -> bool:
+    def _is_worth_reading(self, context: ReadContext, found: Lookup, ages: Ages) -> bool:
         """Return whether a reader's request to the bucket is worth sending."""
+        if self._master.locks.is_held(found.path):  # it may be getting an inode, and would be fetched again for that
+            return False
         mount = context.mounts.mount_of(found.path)
         metadata = self._metadata
         if metadata.times.is_absent(found.path_of(len(found.inodes)), mount.mount_id):  # a program polls for it
