@@ -254,7 +254,7 @@ ADDITIONS = {
     "alluxio.grpc.file.ListStatusPResponse": {"unanswered": 10001, "cachedObjects": 10020},
     "alluxio.grpc.file.CheckAccessPRequest": {"lateUploadBytes": 10061, "newXattr": 10150},
     "alluxio.grpc.file.CheckAccessPResponse": {"isConditionDecided": 10061, "takesOptions": 10150},
-    "alluxio.grpc.file.GetMountTablePRequest": {"withFallbackTerms": 10060},
+    "alluxio.grpc.file.GetMountTablePRequest": {"withFallbackTerms": 10060, "knownMirrorIds": 10061},
     "alluxio.grpc.file.GetMountTablePResponse": {"fallbackTerms": 10060},
     "alluxio.grpc.meta.GetConfigurationPResponse": {"hasReadOnlyBuckets": 10060},
     "alluxio.grpc.file.UnmountPResponse": {"dropped": 10001},

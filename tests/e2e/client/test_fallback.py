@@ -40,6 +40,11 @@ ENABLED = {
     "s3a.accessKeyId": KEY_ID,
     "s3a.secretKey": SECRET,
 }
+ENDLESS_WALKS = """
+import asyncio
+from pyalluxio.master.rpc.files.fallback_terms import Mirrors
+Mirrors._is_all_stored = lambda self, path: asyncio.Event().wait()
+"""
 
 
 class Place(NamedTuple):
@@ -276,6 +281,41 @@ def test_a_client_that_starts_beside_a_late_master_learns_its_mirrors(
     with FileSystem(properties=properties) as fs:
         assert fs.exists(place.path)
         wait_until(lambda: served[0]._may_read(place.path), 30, "the mirror")
+        master.kill()
+        assert fs.read_bytes(f"{place.path}/folder/small") == b"small"
+
+
+def test_a_client_keeps_its_mirror_while_a_new_leader_checks_it(place, s3, tmp_path, monkeypatch):
+    """An outage often follows a fail-over, and the check of a large tree takes minutes."""
+    master, usual, served = place.cluster.master, Fallback.serve, []
+    other = f"{place.path}-other"
+    with place.cluster.file_system() as fs:
+        fs.unmount(place.path)
+        for path, bucket in ((place.path, place.bucket), (other, s3.new_bucket())):
+            fs.mount(path, f"s3://{bucket}", properties=s3.options, read_only=True)
+
+    async def serve(fallback, *arguments):
+        await usual(fallback, *arguments)
+        served.append(fallback)
+
+    def renewed_mirrors():
+        fs._run(served[0]._renew())
+        return {place.path, other} & served[0]._storage.mirrors.keys()
+
+    monkeypatch.setattr(Fallback, "serve", serve)
+    left_out = ("alluxio.user.ufs.fallback.enabled", "alluxio.security.login.username")
+    with FileSystem(properties={key: value for key, value in place.properties.items() if key not in left_out}) as fs:
+        assert fs.exists(place.path)
+        wait_until(lambda: served and renewed_mirrors() == {place.path, other}, 30, "the mirrors")
+        master.kill()
+        (tmp_path / "sitecustomize.py").write_text(ENDLESS_WALKS)
+        with monkeypatch.context() as patch:
+            patch.setenv("PYTHONPATH", str(tmp_path), prepend=os.pathsep)
+            master.start()
+        with place.cluster.file_system() as administrator:  # another mount at the same path is not the known one
+            administrator.unmount(other)
+            administrator.mount(other, f"s3://{s3.new_bucket()}", properties=s3.options, read_only=True)
+        assert renewed_mirrors() == {place.path}
         master.kill()
         assert fs.read_bytes(f"{place.path}/folder/small") == b"small"
 

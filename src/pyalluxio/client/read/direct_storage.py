@@ -120,6 +120,7 @@ class DirectStorage:
     def __init__(self, configuration: Configuration, user: str, saved: Saved) -> None:
         self.configure(configuration)
         self.mirrors: dict[str, str] = {}  # the address of each, or "", by its path; see `fallback_rules.py`
+        self.mirror_ids: list[int] = []  # of their mounts
         self.saved = saved
         self._user = user
         self._named = mounts_in(configuration)

@@ -28,7 +28,7 @@ from pyalluxio.client.read.fallback_sources import FallbackSources
 from pyalluxio.client.read.file_sources import FileSources
 from pyalluxio.concurrency.background import BackgroundTasks
 from pyalluxio.conf.masked import shown
-from pyalluxio.errors import AlluxioError, FileDoesNotExist, Unavailable
+from pyalluxio.errors import AlluxioError, Busy, FileDoesNotExist, Unavailable
 from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.ufs import registry
 from pyalluxio.wire.gen.fallback_pb2 import FallbackTerms
@@ -146,16 +146,17 @@ class Fallback:
 
     async def _renew(self) -> None:
         """Fetch the mount table with the leader's terms, and save it if it has changed."""
-        request = GetMountTablePRequest(checkUfs=False, withFallbackTerms=True)
+        request = GetMountTablePRequest(checkUfs=False, withFallbackTerms=True, knownMirrorIds=self._storage.mirror_ids)
         try:
             reply = await self._master.call(method(FILES, "GetMountTable"), request)
         except AlluxioError as error:
-            if is_answer(error):  # the cluster refuses this client now
+            if is_answer(error) and not isinstance(error, Busy):  # the cluster refuses this client now
                 self._accept(FallbackTerms())
             raise
         mounts = {path: Mount.of(mount_point(path, point)) for path, point in reply.mountPoints.items()}
         saved = self._storage.saved = replace(self._storage.saved, mounts=mounts)
         self._accept(reply.fallbackTerms)
+        self._storage.mirror_ids = [reply.mountPoints[path].mountId for path in reply.fallbackTerms.mirrors]
         if self._file is not None and saved != self._in_file:
             self._in_file = saved
             await asyncio.to_thread(direct_storage.save, self._file, saved)

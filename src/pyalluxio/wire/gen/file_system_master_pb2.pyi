@@ -887,12 +887,14 @@ class GetMountTablePResponse(_message.Message):
     def __init__(self, mountPoints: _Optional[_Mapping[str, MountPointInfo]] = ..., fallbackTerms: _Optional[_Union[_fallback_pb2.FallbackTerms, _Mapping]] = ...) -> None: ...
 
 class GetMountTablePRequest(_message.Message):
-    __slots__ = ("checkUfs", "withFallbackTerms")
+    __slots__ = ("checkUfs", "withFallbackTerms", "knownMirrorIds")
     CHECKUFS_FIELD_NUMBER: _ClassVar[int]
     WITHFALLBACKTERMS_FIELD_NUMBER: _ClassVar[int]
+    KNOWNMIRRORIDS_FIELD_NUMBER: _ClassVar[int]
     checkUfs: bool
     withFallbackTerms: bool
-    def __init__(self, checkUfs: _Optional[bool] = ..., withFallbackTerms: _Optional[bool] = ...) -> None: ...
+    knownMirrorIds: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, checkUfs: _Optional[bool] = ..., withFallbackTerms: _Optional[bool] = ..., knownMirrorIds: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class MountPointInfo(_message.Message):
     __slots__ = ("ufsUri", "ufsType", "ufsCapacityBytes", "ufsUsedBytes", "readOnly", "properties", "shared", "mountId")

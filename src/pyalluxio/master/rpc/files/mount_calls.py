@@ -111,9 +111,10 @@ class MountCalls:
             mounts = mount.mount_table(context)
         asks_storage = not request.HasField("checkUfs") or request.checkUfs
         points = await asyncio.gather(*(self._mount_point(info, asks_storage) for info in mounts))
+        terms = await self._mirrors.terms(mounts, set(request.knownMirrorIds)) if request.withFallbackTerms else None
         return messages.GetMountTablePResponse(
             mountPoints={info.path: point for info, point in zip(mounts, points, strict=True)},
-            fallbackTerms=await self._mirrors.terms(mounts) if request.withFallbackTerms else None,
+            fallbackTerms=terms,
         )
 
     async def _mount_point(self, info: MountInfo, asks_storage: bool) -> Any:
