@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 
 from pyalluxio.cli.cluster.journal_crash import CREATE, DELETE, RENAME, Client, crash_repeatedly
+from tests.support.waiting import pace
 
 
 class Namespace:
@@ -63,7 +64,7 @@ async def test_a_lost_change_is_found(kind: str, lost: str, returned: str) -> No
 async def test_a_slow_master_is_killed_only_after_it_has_acknowledged_changes() -> None:
     class SlowNamespace(Namespace):
         async def write_bytes(self, path: str, data: bytes, *, write_type: str) -> None:
-            await asyncio.sleep(0.02)
+            await pace(0.02)
             self.names.add(path)
 
     clients, done_at_crash = [Client(CREATE, "/a"), Client(RENAME, "/b")], []
