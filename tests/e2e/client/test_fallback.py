@@ -19,7 +19,7 @@ from pyalluxio.client import FileSystem
 from pyalluxio.client.file_info import MountPoint
 from pyalluxio.client.read.direct_storage import Mount
 from pyalluxio.client.read.fallback import Fallback
-from pyalluxio.errors import NotFound, OutOfRange, Unavailable
+from pyalluxio.errors import Busy, NotFound, OutOfRange, ResourceExhausted, Unavailable, from_status
 from pyalluxio.fsspec.s3_paths import Cache, CachedS3FileSystem
 from pyalluxio.fuse.inodes import links
 from tests.support.e2e import cluster as clusters
@@ -298,6 +298,9 @@ def test_a_client_keeps_its_mirror_while_a_new_leader_checks_it(place, s3, tmp_p
         await usual(fallback, *arguments)
         served.append(fallback)
 
+    async def busy(*arguments, **options):
+        raise from_status(Busy().status, str(Busy()))
+
     def renewed_mirrors():
         fs._run(served[0]._renew())
         return {place.path, other} & served[0]._storage.mirrors.keys()
@@ -316,6 +319,9 @@ def test_a_client_keeps_its_mirror_while_a_new_leader_checks_it(place, s3, tmp_p
             administrator.unmount(other)
             administrator.mount(other, f"s3://{s3.new_bucket()}", properties=s3.options, read_only=True)
         assert renewed_mirrors() == {place.path}
+        with monkeypatch.context() as patch, pytest.raises(ResourceExhausted):  # nor does a busy leader end it
+            patch.setattr(type(served[0]._master), "call", busy)
+            renewed_mirrors()
         master.kill()
         assert fs.read_bytes(f"{place.path}/folder/small") == b"small"
 

@@ -28,7 +28,7 @@ from pyalluxio.client.read.fallback_sources import FallbackSources
 from pyalluxio.client.read.file_sources import FileSources
 from pyalluxio.concurrency.background import BackgroundTasks
 from pyalluxio.conf.masked import shown
-from pyalluxio.errors import AlluxioError, Busy, FileDoesNotExist, Unavailable
+from pyalluxio.errors import AlluxioError, FileDoesNotExist, ResourceExhausted, Unavailable
 from pyalluxio.runtime.bounded_map import BoundedMap
 from pyalluxio.ufs import registry
 from pyalluxio.wire.gen.fallback_pb2 import FallbackTerms
@@ -150,7 +150,8 @@ class Fallback:
         try:
             reply = await self._master.call(method(FILES, "GetMountTable"), request)
         except AlluxioError as error:
-            if is_answer(error) and not isinstance(error, Busy):  # the cluster refuses this client now
+            is_busy = isinstance(error, ResourceExhausted)
+            if is_answer(error) and not is_busy:  # the cluster refuses this client now
                 self._accept(FallbackTerms())
             raise
         mounts = {path: Mount.of(mount_point(path, point)) for path, point in reply.mountPoints.items()}
