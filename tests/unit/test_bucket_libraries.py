@@ -1,4 +1,4 @@
-"""A worker loads the libraries of its root's bucket while it starts."""
+"""A worker loads the libraries of its buckets while it starts."""
 
 from __future__ import annotations
 
@@ -12,8 +12,8 @@ from pyalluxio.ufs.registry import load_libraries
 
 os.environ["AWS_PROFILE"] = "unknown"  # must not keep a worker from starting
 sys.addaudithook(lambda event, _: event == "socket.connect" and sys.exit("It has asked a service."))
-for uri in ("/data", "hdfs://namenode/data", "s3://bucket/"):
-    load_libraries(uri)
+for schemes in ({""}, {"hdfs"}, {"", "s3"}):
+    load_libraries(schemes)
     print("obstore" in sys.modules, "botocore" in sys.modules)
 """
 

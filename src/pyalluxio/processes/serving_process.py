@@ -22,16 +22,13 @@ import uvloop
 
 from pyalluxio import __version__
 from pyalluxio.client.masters.connection import channel_options
-from pyalluxio.conf import Configuration
 from pyalluxio.errors import AlluxioError
 from pyalluxio.processes.freed_memory import giving_back, keep_freed_memory
 from pyalluxio.processes.local import proc
 from pyalluxio.processes.worker import worker_port
 from pyalluxio.ufs.objects import upload_buffer
-from pyalluxio.ufs.registry import load_libraries
 from pyalluxio.wire.server import admission
 from pyalluxio.wire.server.options import group_mapping
-from pyalluxio.worker.disk.disk import in_own_thread
 from pyalluxio.worker.hits.misses import Misses
 from pyalluxio.worker.leases.table import LeaseTable
 from pyalluxio.worker.serving.borrowing import Borrower
@@ -116,7 +113,7 @@ async def _serve(link: Link, reporter: Reporter) -> None:
 
     parts = [asyncio.create_task(part) for part in (reporter.run(borrower.disks), stop.wait())]
     parts.append(asyncio.create_task(transfers.run(borrower.open_lent)))
-    parts.append(asyncio.create_task(_fetch_ranges(link, mounts, borrower, conf)))
+    parts.append(asyncio.create_task(_fetch_ranges(link, mounts, borrower, reporter)))
     if (read_port := server.serve_reads(replies.answer, replies.is_cached)) is not None:
         parts.append(asyncio.create_task(hits.take_links(read_port)))
     for ended in (await asyncio.wait(parts, return_when=asyncio.FIRST_COMPLETED))[0]:
@@ -127,9 +124,9 @@ async def _serve(link: Link, reporter: Reporter) -> None:
     reporter.report()
 
 
-async def _fetch_ranges(link: Link, mounts: BorrowedMounts, borrower: Borrower, conf: Configuration) -> None:
+async def _fetch_ranges(link: Link, mounts: BorrowedMounts, borrower: Borrower, reporter: Reporter) -> None:
     """Fetch for the main process, which does that itself until the libraries are loaded here."""
-    await in_own_thread(load_libraries, conf.text("alluxio.master.mount.table.root.ufs"))
+    await reporter.is_prepared.wait()
     await HostedRanges(link, mounts, borrower.lent_file).run()
 
 

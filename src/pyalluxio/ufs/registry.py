@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import importlib.util
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Set
 from typing import TYPE_CHECKING
 
 from pyalluxio.errors import ConfigurationError, InvalidArgument
 from pyalluxio.passwords import shown_uri
 from pyalluxio.runtime.portable import IS_LINUX
-from pyalluxio.schemes import BUCKET_SCHEMES, is_bucket, scheme_of
+from pyalluxio.schemes import BUCKET_SCHEMES, scheme_of
 from pyalluxio.ufs import nowhere
 from pyalluxio.ufs.interface import Ufs
 
@@ -129,11 +129,11 @@ def why_unusable(uri: str) -> str:
     return f'Reading {scheme}:// directly needs {", ".join(missing)}: run pip install "pyalluxio-client[storage]".'
 
 
-def load_libraries(uri: str) -> None:
+def load_libraries(schemes: Set[str]) -> None:
     """Load what the first request to a bucket needs, which takes ten times as long as the request; asks no service."""
-    if is_bucket(uri):
+    if not schemes.isdisjoint(BUCKET_SCHEMES):
         importlib.import_module("pyalluxio.ufs.buckets")
-    if scheme_of(uri) in ("s3", "s3a"):
+    if not schemes.isdisjoint(("s3", "s3a")):
         from pyalluxio.ufs.s3.connection import load_description
 
         load_description()

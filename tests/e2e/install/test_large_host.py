@@ -88,6 +88,10 @@ def block_counts(user: User) -> list[int]:
     return [sum(file.name.isdigit() for file in folder.iterdir()) for folder in folders]
 
 
+def has_loaded(process: psutil.Process, library: str) -> bool:
+    return any(library in each.path for each in process.memory_maps())
+
+
 def test_a_large_host_runs_several_workers_as_one_cache(user: User, service: OddService, bucket: str) -> None:
     """First reads would wait for one core. With several workers, the cache must still behave like one."""
     printed = user.up(f"s3://{bucket}", *SMALL)
@@ -99,6 +103,9 @@ def test_a_large_host_runs_several_workers_as_one_cache(user: User, service: Odd
     assert fetches_of_an_epoch(user, service, bucket) == len(SAMPLES)
     wait_until(lambda: sum(block_counts(user)) == len(SAMPLES), 30, "one copy of each sample")
     assert max(block_counts(user)) <= 1.5 * len(SAMPLES) / 2
+
+    endpoints = psutil.Process(user.pids()["proxy"]).children()
+    assert not any(has_loaded(each, "memfd:cygrpc") for each in endpoints), "each has its own copy of gRPC"
 
     with client_of(user) as fs:
         for version in (b"first", b"second"):  # each process of the endpoint gets a connection in turn
@@ -114,6 +121,7 @@ def test_a_large_host_runs_several_workers_as_one_cache(user: User, service: Odd
     user.alluxio("down")
     assert not orphans.processes(user.folder)
     assert "in 2 workers" in user.alluxio("up", PYTHONPATH=None), "on a smaller machine, the folder keeps its workers"
+    assert has_loaded(psutil.Process(user.pids()["worker"]), "obstore"), "its first miss would wait for the library"
     assert fetches_of_an_epoch(user, service, bucket) == 0
     assert get(user, bucket, "unstored") == bytes(300_000)
 
@@ -140,6 +148,8 @@ def test_a_crowd_shares_one_fetch_and_a_crashed_worker_returns(
     os.kill(crashed, signal.SIGKILL)
     assert {key: get(user, bucket, key) for key in SAMPLES} == SAMPLES
     wait_until(lambda: user.pids().get("worker", crashed) != crashed and len(user.cache().running()) == 4, 60)
+    serving = psutil.Process(user.pids()["worker"]).children
+    wait_until(lambda: [has_loaded(each, "obstore") for each in serving()] == [True] * 3, 60, "loading without a miss")
     user.alluxio("up")
     assert re.search(r"^hosts +127.0.0.1 +master \(leader\), 2 workers", user.alluxio("status"), re.MULTILINE)
 

@@ -11,7 +11,7 @@ import statistics
 from pathlib import Path
 
 from tests.support.soak.team import Team
-from tests.support.waiting import pace
+from tests.support.waiting import pace, wait_until
 
 BUSY_SHARE_MAX = 0.85
 # It falls slowly: an outage leaves the processors idle, and the calls that have waited come back all at once.
@@ -29,6 +29,20 @@ async def keep(team: Team) -> None:
         before, team.added_pause_s = ticks, min(max(0.0, team.added_pause_s + change_s), PAUSE_S_MAX)
         pauses_s.append(team.added_pause_s)
     team.note(f"the jobs have added {statistics.mean(pauses_s):.1f} s to their pauses, on average")
+
+
+def wait_until_free() -> None:
+    """Wait for a second in which half of the processors' time is left."""
+    samples = [_ticks()]
+
+    def is_free() -> bool:
+        busy, total = (now - before for now, before in zip(_ticks(), samples[-1], strict=True))
+        if total < len(os.sched_getaffinity(0)) * os.sysconf("SC_CLK_TCK"):
+            return False
+        samples.append(_ticks())
+        return busy < total / 2
+
+    wait_until(is_free, 240, "free processors")
 
 
 def _ticks() -> tuple[int, int]:

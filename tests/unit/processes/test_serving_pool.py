@@ -52,6 +52,7 @@ def pool_of_one(hits: SharedHits | None = None) -> ServingPool:
         ),
         CallTimes(),
         dict,
+        set(),
     )  # type: ignore[arg-type]
 
 

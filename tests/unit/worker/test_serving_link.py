@@ -205,7 +205,7 @@ async def test_upkeep_brings_times_log_lines_and_lost_disks(
     """A serving process that kept waiting for a disk which the worker has given up would hold its clients for good."""
     monkeypatch.setattr(upkeep, "REPORT_INTERVAL_S", 0.01)
     times, disks = CallTimes(), {"/bad": Disk("/bad"), "/good": Disk("/good")}
-    keeper = Keeper(b"settings", times, lambda: {"/bad": "it hangs", "/unused": "it is missing"})
+    keeper = Keeper(b"settings", times, lambda: {"/bad": "it hangs", "/unused": "it is missing"}, {"hdfs"})
     with linked(partial(lender_of().answer, keeper.answer)) as link:
         reporter = Reporter(link)
         assert await reporter.settings() == b"settings"

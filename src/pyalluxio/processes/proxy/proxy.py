@@ -31,6 +31,7 @@ from pyalluxio.processes.proxy_address import BIND_HOST, PORT
 from pyalluxio.proxy.access_keys import KEYS_FILE
 from pyalluxio.proxy.connections import STOP_GRACE_S
 from pyalluxio.proxy.spreading import Spreader
+from pyalluxio.wire.client import grpc_after_fork
 from pyalluxio.wire.server.http2.listening import listening_socket
 from pyalluxio.wire.server.listener import PAUSE_S
 
@@ -125,6 +126,7 @@ def _serve(plan: Plan, place: Place, spreader: Spreader, parent: int) -> NoRetur
         if os.getppid() == parent:
             spreader.close(kept=place.inbox)
             logs.share_file()
+            grpc_after_fork.adopt_unused()
             server = proxy_service.serve(plan, place, lambda: signal.pthread_sigmask(signal.SIG_SETMASK, ()))
             uvloop.run(giving_back(server))
             code = 0

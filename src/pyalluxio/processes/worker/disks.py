@@ -14,7 +14,6 @@ from msgspec import Struct
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import ConfigurationError
 from pyalluxio.processes import blocks_after_logout
-from pyalluxio.ufs.registry import load_libraries
 from pyalluxio.wire.auth.tls import SECURE
 from pyalluxio.wire.server import own_user
 from pyalluxio.worker.disk import index_file
@@ -51,8 +50,6 @@ async def open_disks(conf: Configuration, on_exit: AsyncExitStack) -> Disks:
     is_lru = conf.is_set_by_user("alluxio.worker.block.annotator.class")
     blocks = await in_own_thread(_open_blocks, conf, await index_file.load(tier_directories(conf), is_lru=is_lru))
     on_exit.callback(blocks.close)
-    # Otherwise the first reader of each worker would wait for it, one worker after the other.
-    await in_own_thread(load_libraries, conf.text("alluxio.master.mount.table.root.ufs"))
     # The data of a million blocks stays in memory; scanning it again and again would pause the worker.
     gc.freeze()
     if warning := blocks_after_logout.warning(conf):

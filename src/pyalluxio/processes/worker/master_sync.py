@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 from collections.abc import Awaitable, Callable, Coroutine
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, suppress
 from functools import partial
 from typing import Any
 
@@ -12,14 +13,18 @@ from pyalluxio.client.admin.block_fetches import BlockFetches
 from pyalluxio.client.masters.connection import channel_options
 from pyalluxio.conf import Configuration
 from pyalluxio.conf.addresses import RPC_ADDRESSES_FILE, master_rpc_addresses, masters_in, split, worker_host
+from pyalluxio.errors import AlluxioError
 from pyalluxio.processes.host_watch import HostWatch
 from pyalluxio.processes.worker.disks import Disks
 from pyalluxio.processes.worker.host_report import OtherWorkers, host_report
+from pyalluxio.schemes import scheme_of
+from pyalluxio.ufs.registry import load_libraries
 from pyalluxio.wire.auth.tls import Tls
 from pyalluxio.wire.client.channel import ChannelOptions
 from pyalluxio.wire.gen import common_pb2
 from pyalluxio.wire.gen.problems_pb2 import HostReport
 from pyalluxio.wire.properties import properties_of
+from pyalluxio.worker.disk.disk import in_own_thread
 from pyalluxio.worker.leases.renewals import Renewals
 from pyalluxio.worker.masters.block_lengths import LengthCheck
 from pyalluxio.worker.masters.heartbeat import ReportSettings
@@ -33,7 +38,7 @@ from pyalluxio.worker.masters.spare_replicas import SpareReplicas
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.objects.own_files import OwnFiles
 from pyalluxio.worker.ufs.fetched_attributes import FetchedAttributes
-from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
+from pyalluxio.worker.ufs.ufs_mounts import MASTER_TIMEOUT_S, UfsMounts
 
 KEEP_TIMEOUT_S = 10.0
 REPORT_TIMEOUT_S = 15.0
@@ -100,12 +105,20 @@ class MasterSync:
         await until_it_works(self.pins.refresh, "load the list of pinned files")
         await until_it_works(self.shares.refresh, "load the quotas")
         await until_it_works(self.lengths.look, "compare the lengths of blocks")
+        await self._load_libraries()
         await settle(
             self._disks.blocks,
             self.link,
             lambda place: _is_place_of(place, self._disks.identity.worker_id, own_hosts(self._conf)),
             partial(_keep_elsewhere, BlockFetches(channel_options(self._conf), KEEP_TIMEOUT_S)),
         )
+
+    async def _load_libraries(self) -> None:
+        """Otherwise the first reader of each worker would wait for them, one worker after the other."""
+        with suppress(AlluxioError):  # then that reader loads them
+            self.mounts.schemes.update(map(scheme_of, await self.link.mounted_uris(MASTER_TIMEOUT_S)))
+        await in_own_thread(load_libraries, self.mounts.schemes)
+        gc.freeze()
 
     async def report_changes(self) -> None:
         await asyncio.gather(self.attributes.report(), self.reporting.report_changes())

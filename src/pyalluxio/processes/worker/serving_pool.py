@@ -15,7 +15,7 @@ import socket
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Set
 from contextlib import suppress
 from functools import partial
 
@@ -62,10 +62,12 @@ class ServingPool:
         lender: Lender,
         times: CallTimes,
         given_up: Callable[[], Mapping[str, str]],
+        schemes: Set[str],
     ) -> None:
         """count     of processes beside the main one
         times     gets the times of their calls
         given_up  returns the directories that are no longer used, with the reasons
+        schemes   of the storages, whose libraries each process loads ahead; it grows
         """
         self.ended_count = 0  # while the worker was running
         self._count = count
@@ -73,6 +75,7 @@ class ServingPool:
         self._lender = lender
         self._times = times
         self._given_up = given_up
+        self._schemes = schemes
         self._running: dict[subprocess.Popen[bytes], Keeper] = {}
         self._tasks: list[asyncio.Task[None]] = []
         self._stopping = asyncio.Event()
@@ -141,7 +144,7 @@ class ServingPool:
         except OSError as error:
             return f"A serving process could not be started: {error.strerror}"
         log.info("Started serving process %d", process.pid)
-        keeper = self._running[process] = Keeper(pickle.dumps(settings), self._times, self._given_up)
+        keeper = self._running[process] = Keeper(pickle.dumps(settings), self._times, self._given_up, self._schemes)
         link = Link(connection, partial(self._lender.answer, keeper.answer))
         closed, silent = asyncio.create_task(link.closed.wait()), asyncio.create_task(keeper.silence.until_too_long())
         try:

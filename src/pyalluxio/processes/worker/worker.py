@@ -168,7 +168,8 @@ async def _serve(conf: Configuration) -> None:
         handlers = _handlers(pages, data, groups, times, on_exit, are_pages_guarded=are_pages_guarded)
         server = await _listen(pages, data, handlers, groups, times, on_exit, is_shared=process_count > 1)
         settings = _settings(conf, Port(server.port, True, pages.tls), server.offer, handlers, renewals.shared)
-        pool = ServingPool(process_count - 1, settings, data.lender(server, handlers), times, disks.blocks.given_up)
+        lender = data.lender(server, handlers)
+        pool = ServingPool(process_count - 1, settings, lender, times, disks.blocks.given_up, masters.mounts.schemes)
         # Once the last stream has ended: until then writers commit their blocks.
         on_exit.push_async_callback(masters.reporting.announce_stop)
         on_exit.push_async_callback(data.cache_requests.close)

@@ -85,6 +85,12 @@ def keep_in_children(channel: object) -> None:
     _channels.add(ref(channel, _channels.discard))
 
 
+def adopt_unused() -> None:
+    """Use the inherited gRPC, which saves a copy. The parent must have imported it only: that starts nothing."""
+    global _loaded_in
+    _loaded_in = os.getpid()
+
+
 def load_again() -> None:
     """Give this process a gRPC that works, if it was forked from one that had loaded it.
 

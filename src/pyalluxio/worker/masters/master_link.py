@@ -258,6 +258,12 @@ class MasterLink(ReportCalls):
         mounts = mounts_of(info.mounts) if info.HasField("mounts") else None
         return MountInfo(info.uri, dict(info.properties.properties), MastersFolder(inode, mounts, info.mark))
 
+    async def mounted_uris(self, timeout_s: float) -> list[str]:
+        """Return the addresses of all under storages; one attempt."""
+        request = files_pb.GetMountTablePRequest(checkUfs=False)
+        reply = await self.once(method(FILE_CLIENTS, "GetMountTable"), request, timeout_s)
+        return [point.ufsUri for point in reply.mountPoints.values()]
+
     async def take_allowance(self, request: Any) -> Any:
         """Wait for a part of a mount's limit; one attempt, since the caller can do without a leader."""
         try:

@@ -2,7 +2,7 @@
 
     main process      settings, once
     serving process   a report every second: the times of its calls, its requests to buckets; log lines as they occur
-    main process      a reply to each report: the levels of the log, the disks that were given up
+    main process      a reply to each report: the levels of the log, the disks that were given up, the kinds of storages
 
 So there is one log and one set of metrics. Each side ends the link if the other one is silent for a minute, which is
 when clients give up on a silent worker, too. The minute is counted in steps, so suspending the host ends nothing.
@@ -14,16 +14,17 @@ import asyncio
 import logging
 import os
 import threading
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Set
 from contextlib import suppress
 from typing import Any
 
 from pyalluxio.obs import waits
 from pyalluxio.obs.request_id import Named, current_id, current_request
+from pyalluxio.ufs.registry import load_libraries
 from pyalluxio.wire.auth.sasl import ANONYMOUS
 from pyalluxio.wire.server.call_times import CallTimes
 from pyalluxio.wire.server.handlers import Call
-from pyalluxio.worker.disk.disk import Disk
+from pyalluxio.worker.disk.disk import Disk, in_own_thread
 from pyalluxio.worker.serving import messages
 from pyalluxio.worker.serving.link import Exchange, Link
 from pyalluxio.worker.serving.messages import packed, unpacked
@@ -53,13 +54,18 @@ class Silence:
 class Keeper:
     """The main process's side, for one serving process."""
 
-    def __init__(self, settings: bytes, times: CallTimes, given_up: Callable[[], Mapping[str, str]]) -> None:
-        """given_up  returns the directories that are no longer used, with the reasons"""
+    def __init__(
+        self, settings: bytes, times: CallTimes, given_up: Callable[[], Mapping[str, str]], schemes: Set[str]
+    ) -> None:
+        """given_up  returns the directories that are no longer used, with the reasons
+        schemes   of the storages; it grows
+        """
         self.is_serving = False
         self.silence = Silence()
         self._settings = settings
         self._times = times
         self._given_up = given_up
+        self._schemes = schemes
 
     async def answer(self, exchange: Exchange) -> None:
         exchange.post(self._settings)
@@ -73,16 +79,20 @@ class Keeper:
             waits.add_totals(values.pop())
             add_request_counts(values.pop())
             self._times.add(*values)
-            exchange.post(packed((_levels(), dict(self._given_up()))))
+            exchange.post(packed((_levels(), dict(self._given_up()), list(self._schemes))))
             await exchange.until_room()
 
 
 class Reporter(logging.Handler):
-    """The serving process's side, and the handler of its log."""
+    """The serving process's side, and the handler of its log.
+
+    is_prepared  the libraries of the storages in the first reply are loaded
+    """
 
     def __init__(self, link: Link) -> None:
         super().__init__()
         self.times = CallTimes()
+        self.is_prepared = asyncio.Event()
         self.silence = Silence()
         self._link = link
         self._loop_time = waits.LoopTime()
@@ -99,13 +109,14 @@ class Reporter(logging.Handler):
     async def run(self, disks: Mapping[str, Disk]) -> None:
         """Report, and follow the replies. Raises Unavailable when the main process has ended."""
         given_up: Mapping[str, str] = {}
+        loaded: set[str] = set()
         while True:
             self.report()
             reply = await self._exchange.receive()
             assert reply is not None, "the exchange only ends with the link"
             self.silence.broken()
             earlier = given_up
-            levels, given_up = unpacked(reply.payload)
+            levels, given_up, schemes = unpacked(reply.payload)
             for directory in (earlier.keys() - given_up.keys()) & disks.keys():
                 disks[directory].resume()
             for name, level in levels.items():
@@ -114,6 +125,10 @@ class Reporter(logging.Handler):
             for directory, why in given_up.items():
                 if directory in disks and disks[directory].is_usable:
                     disks[directory].give_up(why)
+            if not loaded.issuperset(schemes):
+                loaded.update(schemes)
+                await in_own_thread(load_libraries, loaded)
+            self.is_prepared.set()
             await asyncio.sleep(REPORT_INTERVAL_S)
 
     def report(self) -> None:

@@ -14,6 +14,7 @@ from pyalluxio import ufs
 from pyalluxio.concurrency.retry import now_s
 from pyalluxio.errors import AlluxioError, InvalidArgument, NotFound, UfsError, Unavailable
 from pyalluxio.obs import waits
+from pyalluxio.schemes import scheme_of
 from pyalluxio.ufs import Ufs
 from pyalluxio.ufs.limited import limited
 from pyalluxio.ufs.limits import UNLIMITED, Limiter, limits_of, urgently
@@ -111,7 +112,8 @@ def waiting_for(mount_id: int, request_count: int = 0) -> Iterator[None]:
 class UfsMounts:
     """Mounts by id, cached until the process ends: ids are never reused.
 
-    others  in the main process of a worker, which then checks the storages that fail; see `storage_checks.py`
+    others   in the main process of a worker, which then checks the storages that fail; see `storage_checks.py`
+    schemes  of the storages that this worker has heard of
     """
 
     def __init__(
@@ -122,6 +124,7 @@ class UfsMounts:
         others: Others | None = None,
     ) -> None:
         self.checks = None if others is None else StorageChecks(self, others)
+        self.schemes: set[str] = set()
         self._ask_allowance = ask_allowance
         self.ask_master = ask_master
         self._conf = conf
@@ -212,6 +215,7 @@ class UfsMounts:
         """Ask the master, for this process or a serving one."""
         if (info := await self.ask_master(mount_id)).uri:
             self._uris[mount_id] = info.uri
+            self.schemes.add(scheme_of(info.uri))
         return info
 
     async def is_limited(self, mount_id: int) -> bool:
