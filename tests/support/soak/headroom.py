@@ -10,12 +10,13 @@ import os
 import statistics
 from pathlib import Path
 
-from tests.support.soak.team import Team
+from tests.support.soak.team import LARGE_CORES, Team
 from tests.support.waiting import pace, wait_until
 
-BUSY_SHARE_MAX = 0.85
-# It falls slowly: an outage leaves the processors idle, and the calls that have waited come back all at once.
-PAUSE_S_MAX, RISE_S, FALL_S = 2.0, 0.15, 0.05
+# After a fail-over, each process of a large host connects again. That needs more room.
+BUSY_SHARE_MAX, PAUSE_S_MAX = (0.55, 8.0) if LARGE_CORES else (0.85, 2.0)
+# A pause falls slowly: an outage leaves the processors idle, and the calls that have waited come back all at once.
+RISE_S, FALL_S = 0.15, 0.05
 
 
 async def keep(team: Team) -> None:
