@@ -47,7 +47,8 @@ case $(basename "$0") in
       *)
         pid=$(cat "$home/$1.pid") || exit
         kill "$pid"
-        while kill -0 "$pid" 2> /dev/null; do sleep 0.2; done
+        # An official master can hang while it stops. The official script, too, kills it in the end.
+        timeout 60 tail -s 0.2 --pid "$pid" -f /dev/null || kill -KILL "$pid"
         echo "Killed 1 process(es) on $HOSTNAME"
         ;;
     esac

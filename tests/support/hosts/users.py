@@ -37,7 +37,7 @@ mkdir -p /opt/env/bin {packages}
 echo 'home = /mnt/python/bin' > /opt/env/pyvenv.cfg
 ln -s /mnt/python/bin/python{version} /opt/env/bin/python
 printf '/mnt/source\\n/mnt/libraries\\n' > {packages}/checkout.pth
-printf '#!/bin/sh\\nexec /opt/env/bin/python -P -m pyalluxio "$@"\\n' > /opt/env/bin/alluxio
+printf '#!/bin/sh\\nLD_LIBRARY_PATH=/opt/lib exec /opt/env/bin/python -P -m pyalluxio "$@"\\n' > /opt/env/bin/alluxio
 chmod -R a+rX /opt/env && chmod 755 /opt/env/bin/alluxio
 # A Python with a shared library may look for it in a closed home folder, and then take that of the distribution.
 mkdir /opt/lib && find /mnt/python/lib -maxdepth 1 -name 'libpython*.so.*' -exec ln -s {{}} /opt/lib ';'
