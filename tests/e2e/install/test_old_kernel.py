@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 import sys
 from pathlib import Path
@@ -56,4 +57,4 @@ def test_the_main_job(s3: S3Server, tmp_path: Path) -> None:
             cache.check("mount", lambda *paths: user.run(["cp", *(str(folder / Path(path).name) for path in paths)]))
         finally:
             user.alluxio("down")
-        assert user.pids() == {} and not folder.is_mount()
+        assert user.pids() == {} and not os.path.ismount(folder)  # it may be a link into /proc

@@ -47,7 +47,7 @@ case $(basename "$0") in
       *)
         pid=$(cat "$home/$1.pid") || exit
         kill "$pid"
-        # An official master can hang while it stops. The official script, too, kills it in the end.
+        # An official master can hang while it stops.
         timeout 60 tail -s 0.2 --pid "$pid" -f /dev/null || kill -KILL "$pid"
         echo "Killed 1 process(es) on $HOSTNAME"
         ;;
