@@ -23,7 +23,7 @@ from tests.support.scale import rounds
 from tests.support.soak import faults, headroom, jobs, resources
 from tests.support.soak.errors import ENDPOINT, MASTER, MOUNT, WORKER
 from tests.support.soak.rest import check_at_rest
-from tests.support.soak.team import LARGE_CORES, TABLES, team_before
+from tests.support.soak.team import TABLES, team_before
 
 MINUTES = rounds("PYALLUXIO_SOAK_MINUTES", 2, 60)
 STEPS = {
@@ -71,8 +71,6 @@ def test_jobs_get_what_guarantees_promises_while_parts_fail(seaweedfs, tmp_path)
         await check_at_rest(team)
 
     with team_before(seaweedfs, tmp_path) as team:
-        if LARGE_CORES:
-            headroom.wait_until_free()
         asyncio.run(soak())
     resources.save(lives, tmp_path / "lives.json")
     resources.report(lives)

@@ -15,10 +15,10 @@ from functools import partial
 
 from tests.support.hosts import disks
 from tests.support.hosts.users import S3_ADDRESS
-from tests.support.soak import errors, headroom
+from tests.support.soak import errors
 from tests.support.soak.errors import BUCKET, ENDPOINT, LOCKS, MASTER, MOUNT, NETWORK, SLOW, WORKER, Event
 from tests.support.soak.resources import processes_of
-from tests.support.soak.team import CACHE, CHURN, COLLEAGUE, HOSTS, LARGE_CORES, MASTERS, OWNER, USERS, WORKERS, Team
+from tests.support.soak.team import CACHE, CHURN, COLLEAGUE, HOSTS, MASTERS, OWNER, USERS, WORKERS, Team
 from tests.support.storage.seaweedfs_server import KEY_IDS
 from tests.support.waiting import pace, until_answered
 
@@ -139,20 +139,7 @@ async def restart_in_turn(team: Team, rng: random.Random) -> None:
     async with _event(team, errors.RESTART, "", stopped=_all_of(*hosts)):
         for host in rng.sample(hosts, len(hosts)):
             async with team.breaks[host].rest():
-                await team.type(host, "alluxio down")
-                async with _starting(team, host):
-                    await team.type(host, "alluxio up")
-
-
-@contextlib.asynccontextmanager
-async def _starting(team: Team, host: str) -> AsyncIterator[None]:
-    """The start of a large host takes a second of each of its cores, and so half a minute of this machine."""
-    if host == OWNER and LARGE_CORES:
-        async with team.breaks[COLLEAGUE].rest():
-            yield
-            await asyncio.to_thread(headroom.wait_until_free)
-    else:
-        yield
+                await team.type(host, "alluxio down && alluxio up")
 
 
 async def leave_and_join(team: Team, rng: random.Random) -> None:

@@ -10,13 +10,12 @@ import os
 import statistics
 from pathlib import Path
 
-from tests.support.soak.team import LARGE_CORES, Team
-from tests.support.waiting import pace, wait_until
+from tests.support.soak.team import Team
+from tests.support.waiting import pace
 
-# After a fail-over, each process of a large host connects again. That needs more room.
-BUSY_SHARE_MAX, PAUSE_S_MAX = (0.55, 8.0) if LARGE_CORES else (0.85, 2.0)
-# A pause falls slowly: an outage leaves the processors idle, and the calls that have waited come back all at once.
-RISE_S, FALL_S = 0.15, 0.05
+BUSY_SHARE_MAX = 0.85
+# It falls slowly: an outage leaves the processors idle, and the calls that have waited come back all at once.
+PAUSE_S_MAX, RISE_S, FALL_S = 2.0, 0.15, 0.05
 
 
 async def keep(team: Team) -> None:
@@ -30,20 +29,6 @@ async def keep(team: Team) -> None:
         before, team.added_pause_s = ticks, min(max(0.0, team.added_pause_s + change_s), PAUSE_S_MAX)
         pauses_s.append(team.added_pause_s)
     team.note(f"the jobs have added {statistics.mean(pauses_s):.1f} s to their pauses, on average")
-
-
-def wait_until_free() -> None:
-    """Wait for a second in which half of the processors' time is left."""
-    samples = [_ticks()]
-
-    def is_free() -> bool:
-        busy, total = (now - before for now, before in zip(_ticks(), samples[-1], strict=True))
-        if total < len(os.sched_getaffinity(0)) * os.sysconf("SC_CLK_TCK"):
-            return False
-        samples.append(_ticks())
-        return busy < total / 2
-
-    wait_until(is_free, 240, "free processors")
 
 
 def _ticks() -> tuple[int, int]:
