@@ -156,6 +156,8 @@ def test_changes_wait_for_a_master_with_all_their_lookups(place: Place, tmp_path
         try:
             reads = [pool.submit(fs.list_status, top), pool.submit(spec.ls, top), pool.submit(keys.ls, bucket)]
             assert all(read.result(60) for read in reads)
+            # A worker answers rightly for as long as its lease lasts. The danger begins when the bucket answers.
+            wait_until(lambda: not (spec.exists(f"{top}/kept") or keys.exists(f"{bucket}/kept")), what="the bucket")
             touches = [
                 pool.submit(one.touch, f"{at}/kept", truncate=False) for one, at in ((spec, top), (keys, bucket))
             ]

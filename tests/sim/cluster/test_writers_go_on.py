@@ -11,7 +11,6 @@ import pytest
 
 from pyalluxio.concurrency.retry import now_s
 from pyalluxio.errors import Unavailable
-from pyalluxio.ufs import registry
 from tests.sim.cluster import bucket
 from tests.sim.cluster.history import Content
 from tests.sim.cluster.process import current
@@ -56,7 +55,6 @@ def test_a_write_goes_on_and_the_late_request_does_no_harm(
         data, began_s = cluster.new_version(length_bytes), now_s()
         with (
             changed(hanging_once(has_stored=has_stored)),
-            changed((registry, "is_bucket", lambda uri: True)),  # the simulated one has a scheme of its own
             admin.making(cluster.history.begin(PATH, "CACHE_THROUGH", Content(data, True))),
         ):
             await admin.fs.write_bytes(PATH, data, write_type="CACHE_THROUGH", overwrite=overwrite)
@@ -84,7 +82,6 @@ def test_a_writer_waits_if_the_bucket_would_take_the_late_request(length_bytes: 
         data = cluster.new_version(length_bytes)
         with (
             changed(hanging_once(has_stored=False)),
-            changed((registry, "is_bucket", lambda uri: True)),
             changed((bucket.Bucket, "store", lambda *arguments, condition=None: store(*arguments))),
             changed((bucket.SimObjects, "decides_conditions", never)),
         ):
@@ -120,7 +117,6 @@ def test_random_late_requests_replace_no_newer_version(seed: int) -> None:
 
     async def with_bucket(cluster: Scripted, admin: Client) -> None:
         with ExitStack() as stack:
-            stack.enter_context(changed((registry, "is_bucket", lambda uri: True)))
             stack.enter_context(changed((bucket.SimObjects, "decides_conditions", decides)))
             if not is_decided:
                 stack.enter_context(changed((bucket.Bucket, "store", lambda *given, condition=None: store(*given))))
