@@ -6,16 +6,21 @@ them could pass a limit of Guarantees without any fault of the cluster.
 
 from __future__ import annotations
 
+import contextlib
+import math
 import os
 import statistics
 from pathlib import Path
 
-from tests.support.soak.team import Team
+from tests.support.soak.errors import FULL_CORES, MASTER
+from tests.support.soak.resources import processes_of
+from tests.support.soak.team import LARGE_CORES, MASTERS, Team
 from tests.support.waiting import pace
 
 BUSY_SHARE_MAX = 0.85
 # It falls slowly: an outage leaves the processors idle, and the calls that have waited come back all at once.
 PAUSE_S_MAX, RISE_S, FALL_S = 2.0, 0.15, 0.05
+MASTER_NICENESS = -10
 
 
 async def keep(team: Team) -> None:
@@ -28,7 +33,23 @@ async def keep(team: Team) -> None:
         change_s = RISE_S if busy > BUSY_SHARE_MAX * total else -FALL_S
         before, team.added_pause_s = ticks, min(max(0.0, team.added_pause_s + change_s), PAUSE_S_MAX)
         pauses_s.append(team.added_pause_s)
+        if LARGE_CORES:
+            _favour_masters(team)
     team.note(f"the jobs have added {statistics.mean(pauses_s):.1f} s to their pauses, on average")
+
+
+def _favour_masters(team: Team) -> None:
+    """Keep the processes of a large host from taking the masters' processors, which it could not on real hosts.
+
+    Linux shares the processors among sessions, and each server has its own. While jobs fill the cores, no server is
+    favoured.
+    """
+    are_cores_full = any(event.name == FULL_CORES and event.over_s == math.inf for event in team.events)
+    for host in MASTERS:
+        for pid, role in processes_of(team.site.host(host)):
+            if role == MASTER:
+                with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+                    Path(f"/proc/{pid}/autogroup").write_text(str(0 if are_cores_full else MASTER_NICENESS))
 
 
 def _ticks() -> tuple[int, int]:
