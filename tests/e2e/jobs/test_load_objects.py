@@ -137,7 +137,7 @@ def test_a_closed_folder_is_not_loaded(site):
 def test_verification_mends_objects(site):
     """No master knows their blocks, so `--verify` would report success without having read one."""
     site.load("damaged")
-    files = (file for worker in site.cluster.workers for file in (worker.home / "tier/alluxioworker").iterdir())
+    files = (file for worker in site.cluster.workers for file in (worker.home / "tier/alluxioworker").glob("[0-9]*"))
     flipped, missing, *_ = (file for file in files if file.stat().st_size == 777)
     flip(flipped, 5)
     missing.unlink()
@@ -198,7 +198,7 @@ def test_objects_of_an_unsteady_bucket_are_loaded_and_moved(site):
 def test_a_load_that_does_not_fit_fails(site):
     """No master hears of these evictions, so the load would report success."""
     report = site.load("excess")
-    files = [file for worker in site.cluster.workers for file in (worker.home / "tier/alluxioworker").iterdir()]
+    files = [file for worker in site.cluster.workers for file in (worker.home / "tier/alluxioworker").glob("[0-9]*")]
     cached_count = sum(file.stat().st_size == MB for file in files)
     assert report["mJobState"] == "FAILED"
     assert report["mFailureReason"]["message"].startswith(f"Only {cached_count} of 30 files are cached")
@@ -223,7 +223,7 @@ def test_a_load_survives_its_master_and_a_worker(tmp_path):
         wait_until(lambda: site.report("slow")["mProcessedFileCount"] >= 10)
         site.cluster.workers[1].kill()
         assert counts(site.load("slow"))[:2] == ("SUCCEEDED", 60)
-        assert sum(file.stat().st_size == 1000 for file in site.cluster.tier.iterdir()) == 60
+        assert sum(file.stat().st_size == 1000 for file in site.cluster.tier.glob("[0-9]*")) == 60
 
 
 @pytest.mark.full

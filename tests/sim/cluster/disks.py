@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 # Above every real descriptor: a system call that is not simulated fails with EBADF, and touches no file of the test.
 FIRST_DESCRIPTOR = 1 << 24
 SIZE_BYTES = 1 << 30
-_TEMPORARY_BLOCK = re.compile(r"/(?:\.tmp_blocks/.*-|\.partial/)(\d+)[^/]*$")
+_TEMPORARY_BLOCK = re.compile(r"/(?:\.tmp_blocks/.*-|\.new-.*-|\.partial/)(\d+)[^/]*$")
 # Ways that partial blocks have to take in some run.
 PAGES_OPENED, PAGES_DELETED = "path: cached pages are opened again", "path: a partial block is deleted"
 
@@ -74,14 +74,17 @@ class WorkerDisk:
         os.utime(path, ns=(before.st_atime_ns, before.st_mtime_ns))
 
     def temporary_files(self) -> list[str]:
-        return [file.name for file in self._folder.glob(".tmp_blocks/*/*")]
+        return [file.name for file in self._unfinished()]
+
+    def _unfinished(self) -> list[Path]:
+        return [*self._folder.glob(".tmp_blocks/*/*"), *self._folder.glob(".new-*")]
 
     def partial_ids(self) -> set[int]:
         return {int(file.stem) for file in self._folder.glob(".partial/*")}
 
     def used_bytes(self) -> int:
         """Return the size of all files. The holes of partial blocks count, as on a file system that has none."""
-        files = [*self._folder.glob("[0-9]*"), *self._folder.glob(".tmp_blocks/*/*"), *self._folder.glob(".partial/*")]
+        files = [*self._folder.glob("[0-9]*"), *self._unfinished(), *self._folder.glob(".partial/*")]
         return sum(file.stat().st_size for file in files)
 
     def free_bytes(self) -> int:

@@ -55,6 +55,7 @@ async def _differences(team: Team) -> list[str]:
         files = [file for file in team.disk(host).glob("**/alluxioworker/**/*") if file.is_file()]
         blocks = [file for file in files if file.name[0].isdigit() or ".tmp_blocks" in file.parts]
         assert blocks or not known or host != "h1", f"the blocks of {host} were not found"
+        blocks += [file for file in files if file.name.startswith(".new-")]
         for file in (file for file in blocks if file.name.partition(".")[0] not in known):
             with contextlib.suppress(FileNotFoundError):
                 written_s, writers = file.stat().st_mtime, {errors.MOUNT, errors.ENDPOINT, errors.NETWORK}

@@ -49,6 +49,18 @@ async def test_restart_finds_blocks_and_deletes_the_rest(tmp_path: Path) -> None
     assert await get(again, A) == b"whole"
 
 
+async def test_a_small_block_stays_in_its_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Renames between folders take turns in a file system, so the first reads of a host's workers would, too."""
+    blocks, folder, renames = open_at(tmp_path), tmp_path / "alluxioworker", []
+    with monkeypatch.context() as killed:  # before the rename
+        killed.setattr(os, "rename", lambda *paths: renames.append([Path(path).parent for path in paths]))
+        await adding_to(blocks).put(A, b"small")
+    assert renames == [[folder, folder]]
+    blocks.close()
+    assert not list(open_at(tmp_path).store.blocks())
+    assert [path.name for path in folder.rglob("*")] == [".tmp_blocks"]
+
+
 def test_two_workers_never_share_a_directory(tmp_path: Path) -> None:
     """The second one would delete the first one's blocks at its start."""
     blocks = open_at(tmp_path)

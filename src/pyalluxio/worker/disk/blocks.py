@@ -3,6 +3,7 @@
     <dirs.path>/alluxioworker/                                   storage directory, locked while a worker uses it
         16777216                                                 committed block: its id in decimal
         .tmp_blocks/<session mod 1024>/<session hex>-<block id>  block being written
+        .new-<session hex>-<block id>                            small block being written in one call
         .checksums/16777216                                      its checksums, unless they are an attribute of its file
         .partial/16777217.pages                                  some pages of a block (`page_file`)
         .worker                                                  which worker the disk belongs to (`identity`)
@@ -413,8 +414,8 @@ class BlockFiles:
         pin: bool = False,
     ) -> None:
         """Create, write and commit the file of a block; a failure leaves no file, so that it can be repeated."""
-        # Subfolders spread the files of many concurrent writers. These come one at a time, and save making them.
-        path = f"{self._directories[location]}/{self._temporary_folder}/0/{session_id:x}-{block_id}"
+        # For a rename between two folders Linux locks the whole file system, which all workers of a host may share.
+        path = f"{self._directories[location]}/.new-{session_id:x}-{block_id}"
         try:
             descriptor = self._create_block(path, self._permissions | (PINNED_BIT if pin else 0))
             try:
