@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator
 from dataclasses import dataclass
 
 import pytest
+from botocore.session import Session
 from tests.support.storage.odd_buckets import options
 from tests.support.storage.odd_service import Answer, OddService, Request, odd_service, s3_error
 from tests.support.storage.s3_server import S3Server
@@ -29,10 +30,10 @@ class Bucket:
     name: str
     store: Ufs
 
-    async def copy(self, data: bytes, condition: Condition | None = ABSENT) -> int:
+    async def copy(self, data: bytes, condition: Condition | None = ABSENT, **of_original: bool) -> int:
         """Write "new" as a copy of "old", check the object, and return how many bytes were uploaded."""
         writer = await self.store.create("/new")
-        writer.use_original(Original("old"))
+        writer.use_original(Original("old", **of_original))
         await writer.write(data)
         content_hash = await writer.close(condition=condition)
         stored = self.server.client.get_object(Bucket=self.name, Key="new")
@@ -75,6 +76,16 @@ async def test_other_bytes_are_uploaded(bucket: Bucket, data: bytes, original: s
 async def test_a_copy_does_not_inherit_other_metadata(bucket: Bucket) -> None:
     bucket.server.client.put_object(Bucket=bucket.name, Key="old", Body=SMALL, Metadata={"m": "1"})
     assert await bucket.copy(SMALL) == len(SMALL)
+
+
+async def test_a_botocore_that_cannot_exclude_annotations_uploads(
+    bucket: Bucket, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Release 1.43.11 does not know them, and refuses the argument."""
+    shapes = Session().get_component("data_loader").load_service_model("s3", "service-2", api_version=None)["shapes"]
+    monkeypatch.delitem(shapes["CopyObjectRequest"]["members"], "AnnotationDirective")
+    bucket.server.put(bucket.name, "old", data := LARGE[: 3 << 20])
+    assert await bucket.copy(data, excludes_annotations=True) == len(data)
 
 
 @pytest.mark.parametrize("heeds_condition", [True, False])

@@ -214,6 +214,7 @@ class Original(Struct, frozen=True):
 
     key: str
     offset: int = 0
+    excludes_annotations: bool = False  # which Amazon copies with a whole object
 
 
 class UfsWriter(ABC):

@@ -31,12 +31,15 @@ from pyalluxio.wire.gen.owned_change_pb2 import Source
 
 SOURCE = "x-amz-copy-source"
 _METADATA, _TAGGING = "x-amz-metadata-directive", "x-amz-tagging-directive"
+_ANNOTATIONS = "x-amz-object-annotation-directive"  # the `aws` command sends EXCLUDE with every copy
 
 
 async def copy(request: Request) -> None:
     """Copy an object; onto itself, only its metadata changes, for which a bucket needs a new version."""
     headers = request.exchange.headers
     address = request.address
+    if headers.get(_ANNOTATIONS, "EXCLUDE") != "EXCLUDE":
+        raise Refusal("NotImplemented", f"Annotations are not supported by this proxy: set {_ANNOTATIONS} to EXCLUDE.")
     named = await _source_address(request)
     if (small := await _small_source(request, named)) is not None:
         xattr = _attributes_of_copy(request, small.xattr)
@@ -70,9 +73,8 @@ async def copy(request: Request) -> None:
         else:
             # An ETag without a suffix is the MD5, and need not be computed again.
             fill = CopyFill(request, source, 0, length, xattr if "-" in etag else {**xattr, ETAG: etag.encode()})
-            of_bucket = await writing.write_any(
-                request, fill, length, xattr, is_repeatable=True, copy_of=stored_place(source)
-            )
+            place = stored_place(source, excludes_annotations=_ANNOTATIONS in headers)
+            of_bucket = await writing.write_any(request, fill, length, xattr, is_repeatable=True, copy_of=place)
             if of_bucket is not None:
                 return result(of_bucket, await hidden_objects.find(request.fs, address, for_change=True) or source)
             etag = fill.etag
@@ -147,11 +149,17 @@ async def _source_at(request: Request, address: Address, *, described: bool) -> 
     return source
 
 
-def stored_place(source: FileInfo, offset: int = 0) -> CopyOf | None:
+def stored_place(source: FileInfo, offset: int = 0, *, excludes_annotations: bool = False) -> CopyOf | None:
     """Return where a bucket has the source of a copy; None if none has it."""
     if source.is_directory or not (source.is_persisted and is_bucket(source.ufs_path)):
         return None
-    return CopyOf(fileId=source.file_id, mountId=source.mount_id, ufsPath=source.ufs_path, offset=offset)
+    return CopyOf(
+        fileId=source.file_id,
+        mountId=source.mount_id,
+        ufsPath=source.ufs_path,
+        offset=offset,
+        excludesAnnotations=excludes_annotations,
+    )
 
 
 async def _require_no_body(request: Request) -> None:

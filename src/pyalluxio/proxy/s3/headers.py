@@ -15,7 +15,7 @@ _OF_SIGNATURE = "algorithm content-sha256 credential date expires security-token
 _OF_BODY = "decoded-content-length mp-object-size sdk-checksum-algorithm trailer"
 _OF_OPERATIONS = """bucket-object-lock-enabled copy-source copy-source-if-match copy-source-if-modified-since
     copy-source-if-none-match copy-source-if-unmodified-since copy-source-range if-match-last-modified-time
-    if-match-size metadata-directive tagging tagging-directive"""
+    if-match-size metadata-directive object-annotation-directive tagging tagging-directive"""
 # These describe the client, or offer something that a service need not take.
 _WITHOUT_EFFECT = "api-version cf-id optional-object-attributes request-payer te user-agent"
 _UNDERSTOOD = frozenset(

@@ -22,6 +22,7 @@ _EMPTY_MD5 = "1B2M2Y8AsgTpgAmY7PhCfg=="
 # A request with any other argument is left to botocore.
 _HEADERS = {
     "ACL": "x-amz-acl",
+    "AnnotationDirective": "x-amz-object-annotation-directive",
     "CacheControl": "cache-control",
     "ContentDisposition": "content-disposition",
     "ContentEncoding": "content-encoding",

@@ -66,6 +66,8 @@ async def copy_equal_object(
             return None
         if condition is not None and not await objects.decides_copy(key, condition):
             return None  # the leader may count on the service, which decides that of an upload
+        if original.excludes_annotations:
+            options = {**options, "AnnotationDirective": "EXCLUDE"}
         source = replace(source, copy_arguments=tuple(options.items()))
         return await objects.copy_whole(source, key, condition, CopySourceIfMatch=f'"{md5}"')
     except ConditionFailed:

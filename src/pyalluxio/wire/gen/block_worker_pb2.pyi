@@ -140,16 +140,18 @@ class WriteRequestCommand(_message.Message):
     def __init__(self, type: _Optional[_Union[RequestType, str]] = ..., id: _Optional[int] = ..., offset: _Optional[int] = ..., tier: _Optional[int] = ..., flush: _Optional[bool] = ..., create_ufs_file_options: _Optional[_Union[_dataserver_protocol_pb2.CreateUfsFileOptions, _Mapping]] = ..., create_ufs_block_options: _Optional[_Union[_dataserver_protocol_pb2.CreateUfsBlockOptions, _Mapping]] = ..., medium_type: _Optional[str] = ..., pin_on_create: _Optional[bool] = ..., space_to_reserve: _Optional[int] = ..., fromBlock: _Optional[_Union[Block, _Mapping]] = ..., fileBytes: _Optional[int] = ..., crc32c: _Optional[int] = ..., beginsBlock: _Optional[_Union[WriteRequestCommand, _Mapping]] = ..., endsBlock: _Optional[bool] = ..., isCarried: _Optional[bool] = ..., uploadFolderId: _Optional[int] = ..., partNumber: _Optional[int] = ..., partMd5: _Optional[str] = ..., partSha256: _Optional[str] = ..., uploadTag: _Optional[bytes] = ..., copyOf: _Optional[_Union[CopyOf, _Mapping]] = ..., pacedBytes: _Optional[int] = ...) -> None: ...
 
 class CopyOf(_message.Message):
-    __slots__ = ("fileId", "mountId", "ufsPath", "offset")
+    __slots__ = ("fileId", "mountId", "ufsPath", "offset", "excludesAnnotations")
     FILEID_FIELD_NUMBER: _ClassVar[int]
     MOUNTID_FIELD_NUMBER: _ClassVar[int]
     UFSPATH_FIELD_NUMBER: _ClassVar[int]
     OFFSET_FIELD_NUMBER: _ClassVar[int]
+    EXCLUDESANNOTATIONS_FIELD_NUMBER: _ClassVar[int]
     fileId: int
     mountId: int
     ufsPath: str
     offset: int
-    def __init__(self, fileId: _Optional[int] = ..., mountId: _Optional[int] = ..., ufsPath: _Optional[str] = ..., offset: _Optional[int] = ...) -> None: ...
+    excludesAnnotations: bool
+    def __init__(self, fileId: _Optional[int] = ..., mountId: _Optional[int] = ..., ufsPath: _Optional[str] = ..., offset: _Optional[int] = ..., excludesAnnotations: _Optional[bool] = ...) -> None: ...
 
 class WriteRequest(_message.Message):
     __slots__ = ("command", "chunk")

@@ -225,9 +225,9 @@ class WriteStreams:
         if not copy_of.ufsPath or copy_of.mountId != mount_id:
             return None
         mount = await self._mounts.get(mount_id)
-        return (
-            Original(key_of(mount.path_below(copy_of.ufsPath)), copy_of.offset) if mount.ufs.is_object_store else None
-        )
+        if not mount.ufs.is_object_store:
+            return None
+        return Original(key_of(mount.path_below(copy_of.ufsPath)), copy_of.offset, copy_of.excludesAnnotations)
 
     async def _open_block(self, command: Any) -> NewBlock:
         commit, may_wait = self._commit_small if command.isCarried else self._commit, not command.isCarried
