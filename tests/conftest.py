@@ -132,8 +132,9 @@ def pytest_xdist_setupnodes(config: pytest.Config) -> None:
 def pytest_runtest_protocol(item: pytest.Item, nextitem: pytest.Item | None) -> Generator[None, object, object]:
     markers = {marker.name for marker in item.iter_markers()}
     may_fork = not IS_FULL and not markers & {"full", "unforked"}
+    turn = turns.turn(alone="alone" in markers, is_last_of_file=nextitem is None or nextitem.path != item.path)
     # Around the timeout of the test, which begins when it has its turn.
-    with turns.turn(alone="alone" in markers), own_logging.restored(), LAUNCHER.forking(may_fork):
+    with turn, own_logging.restored(), LAUNCHER.forking(may_fork):
         result = yield
     if nextitem is not None and nextitem.path != item.path:
         # Libraries and caches that a file leaves behind stay until the end. A collection that visited them would

@@ -20,18 +20,26 @@ ROOM = Path(__file__).with_name("__init__.py")
 # A run that a test has started has that test's turn. At the door it would wait for a test that waits for its parent.
 IS_NESTED = "PYTEST_CURRENT_TEST" in os.environ
 
+_held: list[contextlib.ExitStack] = []  # the room, while this process has it
+
 
 @contextlib.contextmanager
-def turn(*, alone: bool) -> Iterator[None]:
-    """Hold the room for one test. A test in the background disturbs no other, and would hold it for minutes."""
-    if IS_NESTED or IS_IN_BACKGROUND:
-        yield
-        return
-    with _lock(ROOM) as room:
+def turn(*, alone: bool, is_last_of_file: bool) -> Iterator[None]:
+    """Hold the room for one test. A test in the background disturbs no other, and would hold it for minutes.
+
+    A file that runs alone keeps the room until it ends, because its cluster may be under load between its tests.
+    """
+    if not (IS_NESTED or IS_IN_BACKGROUND or _held):
+        _held.append(contextlib.ExitStack())
+        room = _held[0].enter_context(_lock(ROOM))
         with _lock(DOOR) as door:
             fcntl.flock(door, fcntl.LOCK_EX)
             fcntl.flock(room, fcntl.LOCK_EX if alone else fcntl.LOCK_SH)
+    try:
         yield
+    finally:
+        if _held and (is_last_of_file or not alone):
+            _held.pop().close()
 
 
 @contextlib.contextmanager
