@@ -423,6 +423,10 @@ class ObjectUfs(Ufs):
     async def default_encryption(self) -> Mapping[str, str]:
         return await self._objects.default_encryption()
 
+    async def writes_opaque_hashes(self) -> bool:
+        """Return `is_hash_opaque` of the next object, as far as that is known without a request."""
+        return await self._objects.writes_opaque_hashes(None)
+
     async def describe(self, path: str, *, with_tags: bool = False) -> UfsStatus | None:
         described = await self._objects.describe(key_of(path), with_tags=with_tags)
         if described is None:

@@ -121,8 +121,8 @@ class Objects(ABC):
     async def set_tags(self, key: str, tags: Mapping[str, str]) -> None:  # noqa: B027 - not every service has them
         """Replace the tags of an object. Raises UfsFileDoesNotExist."""
 
-    async def writes_opaque_hashes(self, sample: str) -> bool:
-        """Return `is_hash_opaque` of new objects, one of which is `sample`; rarely a request."""
+    async def writes_opaque_hashes(self, sample: str | None) -> bool:
+        """Return `is_hash_opaque` of new objects, one of which is `sample`; rarely a request, and without it never."""
         return False
 
     @abstractmethod

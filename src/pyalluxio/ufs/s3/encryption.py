@@ -157,7 +157,7 @@ class ListedEtags:
         self._bucket = bucket
         self._default = default
         self._ask = ask
-        self._are_opaque = False
+        self.last_answer = False
         self._asking: asyncio.Task[None] | None = None
         self._waits_until_s = 0.0
         self._valid_until_s = 0.0
@@ -171,7 +171,7 @@ class ListedEtags:
             self._asking = asyncio.create_task(self._renew(sample))
         if now_s < self._waits_until_s and not self._asking.done():
             await asyncio.wait([self._asking], timeout=self._waits_until_s - now_s)
-        return self._are_opaque
+        return self.last_answer
 
     async def _renew(self, sample: str) -> None:
         valid_s = REPEATED_AFTER_S
@@ -180,7 +180,7 @@ class ListedEtags:
                 found = has_kms(default)
             else:
                 found = has_opaque_etag(await self._ask("head_object", sample, Key=sample))
-            self._are_opaque, valid_s = found, VALID_S
+            self.last_answer, valid_s = found, VALID_S
         except AlluxioError as error:
             log.info("The encryption of the bucket %s is not known: %s", self._bucket, error)
         finally:

@@ -529,8 +529,10 @@ class S3Objects(ObstoreObjects):
             else:
                 arguments["ContinuationToken"] = found["NextContinuationToken"]
 
-    async def writes_opaque_hashes(self, sample: str) -> bool:
-        return self.encryption.get("ServerSideEncryption") != "AES256" and await self._are_opaque([Stored(sample, 1)])
+    async def writes_opaque_hashes(self, sample: str | None) -> bool:
+        if self.encryption.get("ServerSideEncryption") == "AES256":
+            return False
+        return await self._are_opaque([Stored(sample, 1)] if sample else []) or self._listed_etags.last_answer
 
     async def _are_opaque(self, objects: Sequence[Stored]) -> bool:
         """Return whether the ETags of these listed objects are not MD5s."""

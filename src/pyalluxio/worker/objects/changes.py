@@ -394,7 +394,7 @@ async def _encryption_of(ufs: ObjectUfs) -> dict[str, str]:
 
 
 async def _gives_md5(ufs: ObjectUfs) -> bool:
-    if ufs.type_name != "s3":
+    if ufs.type_name != "s3" or await ufs.writes_opaque_hashes():
         return False
     return (await _encryption_of(ufs)).get(object_options.ENCRYPTION) in (None, object_options.AES256)
 
