@@ -180,7 +180,8 @@ class ListedEtags:
                 found = has_kms(default)
             else:
                 found = has_opaque_etag(await self._ask("head_object", sample, Key=sample))
-            self.last_answer, valid_s = found, VALID_S
+            self.last_answer = found
+            valid_s = VALID_S
         except AlluxioError as error:
             log.info("The encryption of the bucket %s is not known: %s", self._bucket, error)
         finally:
