@@ -214,7 +214,7 @@ class Original(Struct, frozen=True):
 
     key: str
     offset: int = 0
-    excludes_annotations: bool = False  # which Amazon copies with a whole object
+    excludes_annotations: bool = False  # otherwise Amazon gives a whole copy the annotations of its source
 
 
 class UfsWriter(ABC):

@@ -31,7 +31,7 @@ from pyalluxio.wire.gen.owned_change_pb2 import Source
 
 SOURCE = "x-amz-copy-source"
 _METADATA, _TAGGING = "x-amz-metadata-directive", "x-amz-tagging-directive"
-_ANNOTATIONS = "x-amz-object-annotation-directive"  # the `aws` command sends EXCLUDE with every copy
+_ANNOTATIONS = "x-amz-object-annotation-directive"  # the `aws` command sends EXCLUDE by default
 
 
 async def copy(request: Request) -> None:

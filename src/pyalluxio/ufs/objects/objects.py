@@ -122,7 +122,10 @@ class Objects(ABC):
         """Replace the tags of an object. Raises UfsFileDoesNotExist."""
 
     async def writes_opaque_hashes(self, sample: str | None) -> bool:
-        """Return `is_hash_opaque` of new objects, one of which is `sample`; rarely a request, and without it never."""
+        """Return `is_hash_opaque` of new objects, one of which is `sample`.
+
+        That rarely takes a request. Without a sample, the answer is what is known already.
+        """
         return False
 
     @abstractmethod
