@@ -17,6 +17,7 @@ import pytest
 
 from pyalluxio.client.blocking.session import Session
 from pyalluxio.errors import InvalidArgument
+from pyalluxio.wire.blocks import buffers
 from pyalluxio.wire.links import read_link
 from pyalluxio.wire.links.read_links import ReadLinks
 from tests.support.e2e import cluster
@@ -76,12 +77,17 @@ def fs(site):
 
 
 def costs(read):
-    """Return the counts of a usual read. Those of a few are higher: a reply is late, or the workers are listed."""
+    """Return the counts of a usual read. Those of a few are higher: a reply is late, or the workers are listed.
+
+    The calls that collect the pieces of a reply are left out. Their number depends on when the worker gets a processor.
+    """
+    collecting = [read_link.ReadLink._wait, read_link.ReadLink._receive, buffers.blank, buffers._Blank.__del__]
+    left_out = {function.__code__ for function in collecting}
     names = {Session.run.__code__: "thread switches", read_link.ReadLink.ask.__code__: "requests"}
     rounds = []
 
     def count(frame, event, _):
-        if event == "call":
+        if event == "call" and frame.f_code not in left_out:
             rounds[-1].update(["calls", names.get(frame.f_code)])
 
     for _ in range(31):
@@ -109,10 +115,10 @@ def stream(fs, path):
 @pytest.mark.parametrize(
     ("read", "requests", "calls_max"),
     [
-        pytest.param(lambda fs, _: fs.read_bytes(SMALL), 1, 44, id="small file"),
-        pytest.param(lambda fs, _: fs.read_bytes(MEDIUM), 1, 56, id="medium file"),
-        pytest.param(lambda fs, _: open_and_read(fs, SMALL), 1, 120, id="open"),
-        pytest.param(lambda _, file: file.pread(12_345, 65_536), 1, 42, id="range"),
+        pytest.param(lambda fs, _: fs.read_bytes(SMALL), 1, 42, id="small file"),
+        pytest.param(lambda fs, _: fs.read_bytes(MEDIUM), 1, 42, id="medium file"),
+        pytest.param(lambda fs, _: open_and_read(fs, SMALL), 1, 118, id="open"),
+        pytest.param(lambda _, file: file.pread(12_345, 65_536), 1, 40, id="range"),
         pytest.param(lambda fs, _: stream(fs, LARGE), 5, 1300, id="stream of three blocks"),
     ],
 )
