@@ -14,11 +14,13 @@ import threading
 from collections.abc import Callable
 from multiprocessing.connection import Client, Connection, Listener
 from pathlib import Path, PurePath
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from tests.support.e2e.up import User
 from tests.support.like_storage.calls import FOLDER, Failure, arguments_of, files_below, is_old, outcome
 from tests.support.like_storage.programs import Step
+
+if TYPE_CHECKING:  # it imports what an older release lacks
+    from tests.support.e2e.up import User
 
 TIMEOUT_S = 180
 
