@@ -139,6 +139,19 @@ def test_listings_are_those_of_amazon(site: Site, age: str) -> None:
     assert set(site.storage.keys(bucket)) == keys
 
 
+def test_a_folder_ends_with_its_last_key(site: Site) -> None:
+    """The service keeps it for minutes, and the endpoint listed it as a key if only workers had known the folder."""
+    bucket = site.storage.new_bucket()
+    site.storage.put(bucket, "kept")
+    with site.mounted(bucket) as name:
+        assert listed(site.endpoint, name) == ["kept"]
+        for key in (f"{number}/{rest}" for number in range(3) for rest in ("f", "d/e/f")):
+            site.endpoint.put_object(Bucket=name, Key=key, Body=b"x")
+            site.endpoint.delete_object(Bucket=name, Key=key)
+    with site.mounted(bucket) as name:
+        assert listed(site.endpoint, name) == ["kept"]
+
+
 def test_folders_that_another_program_has_emptied(site: Site) -> None:
     """The service lists them for some minutes more. They must not hide files, or fail a listing or a deletion."""
     bucket, gone = site.storage.new_bucket(), [f"d/{number}/e/f" for number in range(5)]

@@ -38,6 +38,7 @@ from pyalluxio.master.state import features
 from pyalluxio.master.state.acl import WRITE
 from pyalluxio.master.state.inode_tree import Lookup, lookup
 from pyalluxio.master.state.mount_table import MountInfo
+from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.wire.auth import users
 from pyalluxio.wire.gen import owned_change_pb2 as pb
 from pyalluxio.wire.gen.owned_change_pb2 import Verdict
@@ -147,7 +148,7 @@ class ChangeService:
             return Verdict.NEEDS_LEASE
         loans = self._recalls.ledger.loans.get(holder)
         if change.isDeletion:
-            if self._may_be_unseen(change):
+            if self._may_be_unseen(change) or self._may_leave_folder(change, found, mount):
                 return Verdict.DECLINED
         else:
             acl, _ = load_metadata.acls_of(context, found.deepest, bucket.implied, mount, is_directory=False)
@@ -164,6 +165,13 @@ class ChangeService:
         """Return whether `unseen_versions.py` has to decide about a deletion."""
         may_be_missed = change.row != pb.OPENED and self._metadata.missed.missed_s(change.path) > -math.inf
         return may_be_missed or change.path in self._metadata.replaced
+
+    def _may_leave_folder(self, change: pb.Change, found: Lookup, mount: MountInfo) -> bool:
+        """Return whether a key's folder could stay listed without it. `empty_prefixes.py` needs its inode to end it."""
+        if not change.isKey or len(found.missing) < 2:
+            return False
+        ufs = self._master.under_storages.of_mount(mount.mount_id)
+        return isinstance(ufs, ObjectUfs) and ufs.lists_emptied_folders
 
     def _judge_name(
         self, verdict: Verdict, change: pb.Change, found: Lookup, mount: MountInfo, ages: Ages
