@@ -45,7 +45,8 @@ def client(master: OfficialMaster) -> Iterator[dict[str, str]]:
 
 @pytest.fixture
 def ours(client: dict[str, str], capfd: pytest.CaptureFixture[str]) -> Ours:
-    options = [f"-D{name}={value}" for name, value in client.items()]
+    # Our commands look for the job master on the master's host, and would warn that they do not use this property.
+    options = [f"-D{name}={value}" for name, value in client.items() if name != "alluxio.job.master.hostname"]
 
     def run(*words: str) -> tuple[int, str, str]:
         capfd.readouterr()
