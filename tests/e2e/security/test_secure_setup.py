@@ -9,6 +9,7 @@ import shlex
 import ssl
 import subprocess
 import time
+import urllib.error
 import urllib.request
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -230,8 +231,17 @@ def test_quickstart_and_the_commands_that_it_prints(tmp_path: Path) -> None:
         token = succeeds(*hints["to log in"].split()[1:], variables=variables).stdout.strip()
         request = urllib.request.Request(hints["status page"], headers={"Authorization": f"Bearer {token}"})
         context = ssl.create_default_context(cafile=hints["authority"])
-        with urllib.request.urlopen(request, timeout=60, context=context) as answer:
-            assert answer.status == 200
+
+        def knows_token() -> bool:
+            """A standby learns of it a moment after the leader has answered, and until then asks for a retry."""
+            try:
+                with urllib.request.urlopen(request, timeout=60, context=context) as answer:
+                    return bool(answer.status == 200)
+            except urllib.error.HTTPError as error:
+                assert error.code == 503 and "does not know token" in error.read().decode()
+                return False
+
+        wait_until(knows_token, 10)
 
         # A proxy, with the rule that its S3 keys need.
         words = ["s3", "--proxy", "localhost", "--acts-for", "alice", "--output", str(tmp_path / "s3")]
