@@ -202,7 +202,7 @@ class DataChecker:
             return
         self._lost.add((inode.id, path))
         self._cluster.count(TRULY_LOST)
-        is_excused = self._cluster.faults.may_have_lost_a_worker or not self.destroyed.isdisjoint(inode.block_ids)
+        is_excused = not self.destroyed.isdisjoint(inode.block_ids)
         check(is_excused, f"{path} is LOST, although its workers have kept their disks and were reachable")
         if path in PATHS and (stored := self._cluster.bucket.content(key_of(path))) is not None:
             # The older version becomes readable again. That may take a while, so this change has no end yet.

@@ -63,7 +63,6 @@ class Faults:
         self._cluster = cluster
         self._rng = rng
         self.kinds = cluster.fault_kinds(rng)
-        self.may_have_lost_a_worker = False  # one was silent for so long that masters may give it up
         self._ambushes: list[tuple[int, Callable[[str, Call], None]]] = []  # with the messages that may pass first
         self._foreign: dict[str, Change] = {}  # by key: objects of the other program that are in the bucket
         self._over_s = 0.0

@@ -650,10 +650,11 @@ class WorkerRegistry:
     def may_return(self, now_ms: int) -> bool:
         """Return whether missing blocks may be reported again, because a worker restarts or a disk is repaired.
 
-        Both get the worker timeout. While the live workers have no disk at all, there is no limit.
+        Both get the worker timeout, and so does a worker whose first registration has broken off. While the live
+        workers have no disk at all, there is no limit.
         """
         workers, live = self._workers.values(), self.in_state(WorkerState.LIVE)
-        left_ms = [worker.last_contact_ms for worker in workers if worker.contact is WorkerState.LOST]
+        left_ms = [worker.last_contact_ms for worker in workers if worker.contact is not WorkerState.LIVE]
         left_ms += [worker.disk_failed_ms for worker in workers if worker.disk_failed_ms is not None]
         is_recent = any(now_ms - each <= self._worker_timeout_ms for each in left_ms)
         return is_recent or (bool(live) and all(worker.has_no_disk for worker in live))

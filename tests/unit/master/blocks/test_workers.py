@@ -161,6 +161,15 @@ def test_a_broken_first_registration_leaves_nothing_behind() -> None:
     assert list(chain.from_iterable(workers.blocks_of(worker_id))) == []
 
 
+def test_a_worker_may_return_after_a_broken_first_registration() -> None:
+    """A new leader marked the files with the blocks that it had just been told of as LOST, for good."""
+    workers = registry()
+    registration = workers.begin_registration(workers.worker_id_for(address(), 0), MEM, 6000)
+    workers.register_blocks(registration, "MEM", "MEM", [1], (), 6000)
+    workers.abort_registration(registration)
+    assert workers.may_return(306_000) and not workers.may_return(306_001)
+
+
 def test_a_second_registration_ends_the_first() -> None:
     """After a broken connection the first stream may still deliver; its blocks would mix with the second's."""
     workers = registry()
