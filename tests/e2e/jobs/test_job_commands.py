@@ -32,7 +32,8 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 @pytest.fixture
 def ours(cluster: Cluster, capfd: pytest.CaptureFixture[str]) -> Ours:
     """Our commands, in this process: exit code, output, errors."""
-    options = [f"-D{name}={value}" for name, value in cluster.client.items()]
+    # Our commands reach the jobs at the master's port, and would warn that they do not use the other one.
+    options = [f"-D{name}={value}" for name, value in cluster.client.items() if name != "alluxio.job.master.rpc.port"]
 
     def run(*words: str) -> tuple[int, str, str]:
         capfd.readouterr()
