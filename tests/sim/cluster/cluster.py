@@ -244,7 +244,8 @@ class Cluster(World):
                 for name, value in values.items()
             ]
             changes = [*system.replacements(self), *transport.replacements(self), *servers.replacements(self, stack)]
-            stack.enter_context(system.changed(*changes, *timers))
+            # A worker freezes what it has loaded, which here would keep 20 MB of each run for good.
+            stack.enter_context(system.changed(*changes, *timers, (gc, "freeze", lambda: None)))
             JITTER.seed(self.seed)
             stack.callback(JITTER.seed)
             # When the collector runs depends on what the process did before, and finalizers have effects.
