@@ -80,6 +80,11 @@ def test_no_file_is_lost_between_its_bucket_and_a_refused_batch():
     assert run(range(1 if IS_FULL else 7, 40), ShortRefusal, is_brief=not IS_FULL)
 
 
+def test_an_overwrite_is_no_conflict_after_others_have_restored_the_version_that_it_knew():
+    """It recorded a version in between as the stored one, and took that of its own cluster for a rival."""
+    ShortRefusal(12).run()
+
+
 @pytest.mark.full
 def test_an_overwrite_that_is_given_up_is_found():
     """A simulator that never fails could be one that never looks."""

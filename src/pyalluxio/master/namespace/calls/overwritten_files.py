@@ -103,12 +103,19 @@ class OverwrittenFiles:
                 older_version.found(context, path, file_id, known, found.fingerprint, acl)
 
         try:
-            if await self._was_late(path):
+            if await self._was_late(path) or (known and await self._is_replaced(path, found)):
                 return
             if written_s is None or await self._was_stored_before(path, found.last_modified_ms, written_s):
                 await self._master.write(None, record, (path,))
         except AlluxioError as error:
             log.warning("%s may become a conflict, since its under storage has an unknown version: %s", path, error)
+
+    async def _is_replaced(self, path: str, found: FoundStatus) -> bool:
+        """Return whether the storage shows another version by now. Other writers may have restored the known one."""
+        with suppress(AlluxioError):
+            now = await self._metadata.loader.status_of(path)
+            return now is not None and not older_version.is_same(now.fingerprint, found.fingerprint)
+        return False
 
     async def _was_late(self, path: str) -> bool:
         """Let a watch delete the object of a deleted file first; return whether its key is empty then."""
