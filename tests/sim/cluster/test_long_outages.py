@@ -82,7 +82,8 @@ def test_no_file_is_lost_between_its_bucket_and_a_refused_batch():
 
 def test_an_overwrite_is_no_conflict_after_others_have_restored_the_version_that_it_knew():
     """It recorded a version in between as the stored one, and took that of its own cluster for a rival."""
-    ShortRefusal(12).run()
+    (cluster := ShortRefusal(12)).run()
+    assert not [path for path in cluster.data_checker.inodes if path.endswith(".conflict")]
 
 
 @pytest.mark.full
