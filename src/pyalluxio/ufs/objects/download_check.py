@@ -50,7 +50,7 @@ class DownloadCheck:
 
     ask          returns the checksums of a key, by a HEAD
     omits_range  S3 sends a checksum only for a GET without a range. That has to be broken off if its object is longer
-                 than expected, so it is sent only while the objects are small and their ETags will not do.
+                 than expected, so it is sent only until a reply shows that the ETags will do.
     """
 
     def __init__(self, bucket: str, ask: Callable[[str], Awaitable[UfsChecksums | None]]) -> None:
@@ -81,14 +81,12 @@ class DownloadCheck:
         is_md5 = not found.is_hash_opaque and _MD5.fullmatch(tag) and time.monotonic() >= self._paused_until_s
         return tag if is_md5 else ""
 
-    def note_part(self, found: Stored) -> None:
-        """Learn from the reply to a GET for a part. Large objects rarely have an MD5, whatever the small ones have."""
+    def note_reply(self, found: Stored, *, is_whole: bool) -> None:
+        """Learn from the reply to a GET."""
         if self.md5_of(found):
             self.omits_range = False
-
-    def note_expected_whole(self, found: Stored, *, is_whole: bool) -> None:
-        """Learn from the reply to a GET that was meant to bring all of an object. The next one is probably alike."""
-        self.omits_range = is_whole and not self.md5_of(found)
+        elif is_whole:  # large objects rarely have an MD5, whatever the small ones have
+            self.omits_range = True
 
     def checksum_for(self, found: Stored, offered: Checksum | None = None) -> Checksum | None:
         """Return that with which a whole object is compared, if it is small enough."""

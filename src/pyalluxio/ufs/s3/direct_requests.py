@@ -115,13 +115,13 @@ class DirectRequests:
         """Like `send`, through the `read` of a sender. A whole object is requested so that `check` can compare it."""
         if span.start or not is_whole_expected.get():
             if (reply := await read(lambda: self.send(key, span))) is not None:
-                check.note_part(reply.found)
+                check.note_reply(reply.found, is_whole=False)
             return reply
         had_range = not check.omits_range
         reply = await read(lambda: self.send(key, span, omits_range=not had_range))
         if reply is not None:
             is_whole = reply.found.length_bytes <= span.stop
-            check.note_expected_whole(reply.found, is_whole=is_whole)
+            check.note_reply(reply.found, is_whole=is_whole)
             if had_range and is_whole and not check.md5_of(reply.found):  # unlike the objects before it
                 return await read(lambda: self.send(key, span, omits_range=True))
         return reply
