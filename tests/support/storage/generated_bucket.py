@@ -11,6 +11,7 @@ any credentials.
 
 from __future__ import annotations
 
+import hashlib
 import json
 import os
 import socket
@@ -49,6 +50,7 @@ class Folder(Struct, frozen=True):
     """Objects `name/dNNN/fNNNNNN` of one size, `per_directory` in each `dNNN`.
 
     archived_count  so many of them, the first ones, cannot be read, as if they were in an archive
+    has_md5s        their ETags are their MD5s, which are computed at the start; otherwise they only look like them
     """
 
     name: str
@@ -56,6 +58,7 @@ class Folder(Struct, frozen=True):
     size_bytes: int
     archived_count: int = 0
     per_directory: int = 1000
+    has_md5s: bool = False
 
     def names(self) -> Iterator[str]:
         for number in range(self.count):
@@ -159,6 +162,12 @@ class _Service:
         self._keys = [key for key, _ in sizes]
         self._sizes = dict(sizes)
         self._archived = {key for folder in folders for key in islice(folder.names(), folder.archived_count)}
+        self._md5s = {
+            key: hashlib.md5(content(key, folder.size_bytes), usedforsecurity=False).hexdigest()
+            for folder in folders
+            if folder.has_md5s
+            for key in folder.names()
+        }
         self._bytes_per_s = bytes_per_s
         self._counts = Counts()
         self._first_s: float | None = None
@@ -252,7 +261,7 @@ class _Service:
             else:
                 last = key
                 found.append(
-                    f"<Contents><Key>{escape(key)}</Key><Size>{self._sizes[key]}</Size><ETag>{_tag(key)}</ETag>"
+                    f"<Contents><Key>{escape(key)}</Key><Size>{self._sizes[key]}</Size><ETag>{self._tag(key)}</ETag>"
                     "<LastModified>2026-01-01T00:00:00.000Z</LastModified></Contents>"
                 )
                 position += 1
@@ -267,6 +276,9 @@ class _Service:
 
     # --- objects -------------------------------------------------------------------------------------------------
 
+    def _tag(self, key: str) -> str:
+        return '"' + (self._md5s.get(key) or f"{crc32(key.encode()):032x}") + '"'
+
     def _object(self, client: socket.socket, method: str, key: str, wanted: str) -> None:
         self._never.wait(self._first_byte_s)
         size = self._sizes[key]
@@ -280,7 +292,7 @@ class _Service:
         head = [
             f"HTTP/1.1 {206 if wanted else 200} -",
             f"Content-Length: {end - begin}",
-            f"ETag: {_tag(key)}",
+            f"ETag: {self._tag(key)}",
             f"Last-Modified: {CHANGED}",
             "Accept-Ranges: bytes",
         ]
@@ -325,10 +337,6 @@ class _Service:
             if self._bytes_per_s:
                 due_s += piece / self._bytes_per_s
                 self._never.wait(max(0.0, due_s - time.monotonic()))  # the time that the line takes
-
-
-def _tag(key: str) -> str:
-    return f'"{crc32(key.encode()):032x}"'
 
 
 def main() -> None:
