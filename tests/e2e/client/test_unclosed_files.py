@@ -392,3 +392,23 @@ def test_a_file_that_is_left_open_undoes_no_later_change(running: Cluster) -> No
     print("seed", seed := uuid.uuid4().int)
     done, files = run_program(running, f"import random\nseed = {seed}{LATER_CHANGES}")
     assert (done.returncode, files) == (0, dict.fromkeys(["pipe", "write", "move"], b"later"))
+
+
+CLOSES_THE_LAST = """
+import gc
+def pollers(): return {thread for thread in threading.enumerate() if "poll" in thread.name}
+own.exists("/")
+assert len(first := pollers()) == 1
+for _ in range(5):
+    own.close()
+    own = gc.collect()
+    own = pyalluxio.FileSystem(properties=properties)
+    own.exists("/")
+    assert pollers() == first
+"""
+
+
+def test_grpc_outlasts_its_last_channel(running: Cluster) -> None:
+    """When it ended, it closed a socket that the loop of another thread was about to read, which printed a traceback."""
+    done, _ = run_program(running, CLOSES_THE_LAST)
+    assert (done.returncode, done.stderr) == (0, "")

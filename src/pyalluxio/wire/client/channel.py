@@ -14,6 +14,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
+import threading
 import uuid
 import weakref
 from collections.abc import AsyncIterator, Callable, Iterator
@@ -154,6 +155,10 @@ class Channel:
         self._credentials = tls.channel_credentials() if tls is not None else None
         channel = connect_async(self.address, self.options.as_grpc(), tls)
         grpc_after_fork.keep_in_children(channel)
+        if threading.current_thread() is not threading.main_thread():
+            # Whichever thread frees the last channel ends gRPC's asyncio part, and closes a socket that this loop reads.
+            # This call counts as a channel that is never freed.
+            aio.init_grpc_aio()
         return channel
 
     def _renew(self) -> None:
