@@ -6,9 +6,11 @@ import itertools
 import json
 import os
 import random
+import threading
 import time
 import urllib.request
 from collections import Counter
+from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import suppress
 from functools import partial
 
@@ -362,6 +364,28 @@ def test_lookups_at_the_leader_load_no_page(shared):
     assert data.cached() == data.paths
     assert all(data.fs.get_status(f"{data.top}/more{number}", load_metadata_type="NEVER") for number in range(55))
     assert data.cached() == data.paths
+
+
+def test_a_listing_of_a_locked_folder_keeps_what_is_cached(shared):
+    """It looks each name up by itself then. They all got new ids, and had to be fetched again."""
+    data = DataSet(shared)
+    folder, is_asked, goes_on = f"{data.top}/a", threading.Event(), threading.Event()
+    data.fs.get_status(folder)
+
+    def hold(request):
+        is_asked.set()
+        goes_on.wait(30)
+        return data.recorder.forwarded(request)
+
+    data.recorder.serve(lambda request: request.path.startswith(f"/{data.name}"), hold, times=1)
+    with ThreadPoolExecutor(2) as threads:
+        locking = threads.submit(data.fs.get_status, folder, sync_interval_ms=0)
+        assert is_asked.wait(30)
+        listing = threads.submit(data.fs.list_status, folder, with_ids=False)
+        wait([listing], timeout=1)
+        goes_on.set()
+    assert (locking.result().is_directory, len(listing.result())) == (True, 4)
+    assert [data.fs.get_status(path).in_alluxio_percentage for path in data.paths[:3]] == [100] * 3
 
 
 @pytest.mark.parametrize(

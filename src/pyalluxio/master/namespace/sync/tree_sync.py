@@ -734,8 +734,10 @@ class TreeSync:
         path = path_of(area, at)
         await budget.spend(path)
         try:
-            if listed is not None and self._has_file(path, listed):
-                return
+            if listed is not None and not listed.is_directory:
+                await self._owners().take_over(path)  # or it would get a new id, and lose its cached block
+                if self._has_file(path, listed):
+                    return
             result = await self._compare_path(path, wanted)
             tally.change_count += result.changed
             tally.deleted_count += result.deleted
