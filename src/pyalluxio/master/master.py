@@ -489,6 +489,7 @@ class Master:
         for task in self._leading_tasks:
             task.cancel(reason)
         self.calls.end(reason, spared=self.pipeline.awaiting_outcome())
+        self._spawn(self.owner_calls.close(), "close-owner-calls", self._tasks)
 
     async def wait_until_serving(self) -> None:
         """Return once this master leads and serves."""
