@@ -77,6 +77,25 @@ async def test_s3(s3: S3Server) -> None:
         assert not relay.dropped_count
 
 
+def connections_to(port: int) -> int:
+    rows = map(str.split, Path("/proc/net/tcp").read_text().splitlines()[1:])
+    return sum(row[2].endswith(f":{port:04X}") and row[3] == "01" for row in rows)
+
+
+async def test_idle_connections_are_closed_without_a_further_request(s3: S3Server) -> None:
+    """A former leader kept its sockets, long after the bucket had closed them."""
+    with odd_service(s3.endpoint) as odd:
+        root, port = f"s3://{s3.new_bucket()}", urlsplit(odd.endpoint).port or 0
+        store = ufs.open(root, s3.options | {"alluxio.underfs.s3.endpoint": odd.endpoint})
+        try:
+            await send_every_request(store, root)
+            assert connections_to(port)
+            await asyncio.to_thread(wait_until, lambda: not connections_to(port), 20)
+            await send_every_request(store, root)
+        finally:
+            await store.close()
+
+
 def lose_data(listener: socket.socket) -> None:
     """Let the kernel drop the packets to a socket that are longer than a TCP header, until the filter is detached."""
     load_length, if_greater, keep = 0x80, 0x25, 0x06  # of classic BPF

@@ -5,7 +5,7 @@ New connections work, but a request on an old one would wait for its timeout, wh
 line, however, a socket can be blocked for minutes while the kernel sends what it has accepted. So no call on a socket
 has a time limit. Instead, these rules hold for all connections:
 
-Rule 1: a connection that has been idle for `IDLE_S` is not used again.
+Rule 1: a connection that has been idle for `IDLE_S` is not used again, and is closed soon after.
 Rule 2: a connection is dead if its peer has acknowledged nothing for `SILENT_S`. A service that is only slow still
         acknowledges. obstore has no option for this, but its HTTP library does the same after 30 s.
 Rule 3: a request has stalled if no byte has moved in either direction for its timeout.

@@ -10,6 +10,7 @@ import errno
 import io
 import socket
 import ssl
+import threading
 import time
 from collections.abc import Callable
 from contextlib import suppress
@@ -55,6 +56,7 @@ def _guarded(base: Any, read_timeout_s: float) -> Any:
 
     class Pool(base):  # type: ignore[misc]
         ConnectionCls = Connection
+        _sweep_at_s = 0.0
 
         def _get_conn(self, timeout: float | None = None) -> Any:
             connection = super()._get_conn(timeout)
@@ -67,6 +69,27 @@ def _guarded(base: Any, read_timeout_s: float) -> Any:
             if conn is not None:
                 conn.expires_at_s = time.monotonic() + idle_s
             super()._put_conn(conn)
+            self._sweep_later()
+
+        def _sweep_later(self) -> None:
+            if time.monotonic() >= self._sweep_at_s:
+                self._sweep_at_s = time.monotonic() + idle_s
+                timer = threading.Timer(idle_s, self._sweep)
+                timer.daemon = True
+                with suppress(RuntimeError):  # the program is ending
+                    timer.start()
+
+        def _sweep(self) -> None:
+            """Close the expired connections. A former leader, for example, would keep them until it leads again."""
+            if (idle := self.pool) is None:
+                return
+            with idle.mutex:
+                connected = [each for each in idle.queue if each is not None and each.sock is not None]
+                expired = [each for each in connected if time.monotonic() >= each.expires_at_s]
+                for connection in expired:
+                    connection.close()
+            if len(expired) < len(connected):
+                self._sweep_later()
 
     Pool.__name__, Connection.__name__ = base.__name__, base.ConnectionCls.__name__  # error messages show them
     return Pool
