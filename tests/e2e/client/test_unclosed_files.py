@@ -409,6 +409,6 @@ for _ in range(5):
 
 
 def test_grpc_outlasts_its_last_channel(running: Cluster) -> None:
-    """When it ended, it closed a socket that the loop of another thread was about to read, which printed a traceback."""
+    """Its end closed a socket that the loop of another thread was about to read, which printed a traceback."""
     done, _ = run_program(running, CLOSES_THE_LAST)
     assert (done.returncode, done.stderr) == (0, "")

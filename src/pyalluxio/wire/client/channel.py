@@ -156,8 +156,8 @@ class Channel:
         channel = connect_async(self.address, self.options.as_grpc(), tls)
         grpc_after_fork.keep_in_children(channel)
         if threading.current_thread() is not threading.main_thread():
-            # Whichever thread frees the last channel ends gRPC's asyncio part, and closes a socket that this loop reads.
-            # This call counts as a channel that is never freed.
+            # Whichever thread frees the last channel ends gRPC's asyncio part, and closes a socket that this loop
+            # reads. This call counts as a channel that is never freed.
             aio.init_grpc_aio()
         return channel
 
